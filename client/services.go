@@ -51,6 +51,7 @@ type App struct {
 	hijacked    hijackedSet
 	leftovers   leftovers
 	connections connections
+	cutOff      connections // those whose work a drain has given up
 	barriers    barriers
 
 	mu       sync.Mutex

@@ -35,10 +35,12 @@ func (c *connections) refused(err error) bool {
 
 // addConnections adds the connections that read returns to each keepalive. read must not block. It must also return
 // sources that have no more connections, without ids, because a missing source means no change.
-func (a *App) addConnections(read func() []api.SourceConnections) {
-	a.connections.mu.Lock()
-	defer a.connections.mu.Unlock()
-	a.connections.readers = append(a.connections.readers, read)
+func (a *App) addConnections(read func() []api.SourceConnections) { a.connections.add(read) }
+
+func (c *connections) add(read func() []api.SourceConnections) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.readers = append(c.readers, read)
 }
 
 // read returns each source once per issuer, in order, with at most as many ids as a keepalive may have.

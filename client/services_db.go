@@ -59,6 +59,7 @@ func (a *App) OpenDB(connector driver.Connector, source string) (*DB, error) {
 	a.gate.databases.addOpened(pool)
 	if source != "" {
 		a.addConnections(func() []api.SourceConnections { return []api.SourceConnections{w.report()} })
+		a.cutOff.add(w.reportCutOff)
 	}
 	return &DB{DB: pool, watch: w}, nil
 }

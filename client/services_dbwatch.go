@@ -90,6 +90,13 @@ func (w *dbWatch) report() api.SourceConnections {
 	return api.SourceConnections{Source: w.source, IDs: ids[:min(len(ids), api.ConnectionsMax)], Issuer: w.issuer}
 }
 
+// reportCutOff returns the connections that were cut off. They are closed, so no later work uses them.
+func (w *dbWatch) reportCutOff() []api.SourceConnections {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return []api.SourceConnections{{Source: w.source, IDs: slices.Clone(w.ended)}}
+}
+
 // pollEvery is how often a drain checks whether the database is idle.
 const pollEvery = 5 * time.Millisecond
 

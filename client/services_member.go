@@ -258,6 +258,10 @@ func (m *member) report(ctx context.Context, body api.ReportPhase) error {
 		body.Incarnation, body.Seq = incarnation, m.seq
 		return body
 	})
+	if body.CutOff != nil && unknownFields(err) {
+		body.CutOff = nil
+		return m.report(ctx, body)
+	}
 	return err
 }
 
@@ -284,20 +288,20 @@ func (m *member) command(ctx context.Context, name string, retryFor time.Duratio
 
 // leave reports that the instance is drained, if it had a drain, and then that it exits. The second report ends its
 // session and releases its remaining locks.
-func (m *member) leave(ctx context.Context, crash string) error {
+func (m *member) leave(ctx context.Context, how api.Incarnation) error {
 	m.mu.Lock()
 	m.leaving = true // from now on the end of this incarnation is expected
 	hasDrained := m.drain != nil
 	m.mu.Unlock()
 
 	if hasDrained {
-		err := m.reportEnd(ctx, "drained", "")
+		err := m.reportEnd(ctx, "drained", api.Incarnation{})
 		neverGranted := errors.Is(err, refusal(api.CodeInstanceState)) // because the cluster could not be reached
 		if err != nil && !neverGranted {
 			return err
 		}
 	}
-	if err := m.reportEnd(ctx, "left", crash); err != nil {
+	if err := m.reportEnd(ctx, "left", how); err != nil {
 		return err
 	}
 
@@ -308,12 +312,12 @@ func (m *member) leave(ctx context.Context, crash string) error {
 	return nil
 }
 
-// reportEnd sends the command drained or left. Older nodes get it without the crash.
-func (m *member) reportEnd(ctx context.Context, command, crash string) error {
+// reportEnd sends the command drained or left. Older nodes get it without the crash and the intent.
+func (m *member) reportEnd(ctx context.Context, command string, how api.Incarnation) error {
 	path, incarnation := m.address(command)
-	_, err := m.app.client.do(ctx, instanceCall(path, api.Incarnation{Incarnation: incarnation, Crash: crash}, nil))
-	if crash != "" && unknownFields(err) {
-		return m.reportEnd(ctx, command, "")
+	_, err := m.app.client.do(ctx, instanceCall(path, api.Incarnation{Incarnation: incarnation, Crash: how.Crash, Intent: how.Intent}, nil))
+	if how != (api.Incarnation{}) && unknownFields(err) {
+		return m.reportEnd(ctx, command, api.Incarnation{})
 	}
 	return err
 }

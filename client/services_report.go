@@ -132,6 +132,10 @@ func (r *reporter) send(ctx context.Context, p Phase, counters map[string]uint64
 	}
 	left, version := leftovers.unreported()
 	body := api.ReportPhase{Phase: string(p), Counters: counters, Leftovers: left}
+	if p == PhaseFlush || p == PhaseLocks || p == PhaseClose {
+		body.CutOff = r.drain.app.cutOff.read()
+	}
+
 	err := m.report(ctx, body)
 	if left != nil && errors.Is(err, ErrStateFull) { // the phase is more important; the rows follow in a later report
 		body.Leftovers = nil

@@ -258,12 +258,21 @@ func (a *App) leaveEarly(crash string) {
 // job. If a replacement is expected, the disruption budget waits for it as after any other stop. Call Close afterwards.
 func (a *App) Leave(ctx context.Context) error { return a.LeaveAfterCrash(ctx, "") }
 
-// LeaveAfterCrash is [App.Leave] for a process that cannot continue. The cluster records a crash, which fails a running rollout.
+// LeaveAfterCrash is [App.Leave] for a process that cannot continue. The cluster records a crash, which can fail a running rollout.
 // cause completes the words "crashed with", as "exit code 1" does; without a cause, no crash is recorded. Run reports the failure
 // of a server or of [Essential] work by itself.
 func (a *App) LeaveAfterCrash(ctx context.Context, cause string) error {
 	if !a.member.reachable() {
 		return nil
 	}
-	return a.member.leave(ctx, cut(cause, api.ReasonBytesMax))
+	return a.member.leave(ctx, api.Incarnation{Crash: cut(cause, api.ReasonBytesMax)})
+}
+
+// LeaveAsPlanned is [App.Leave] for a process that has done its share of work, such as a worker at its time limit. A rollout goes on
+// observing a canary that recycles itself in this way, whereas Leave makes the observation begin again.
+func (a *App) LeaveAsPlanned(ctx context.Context) error {
+	if !a.member.reachable() {
+		return nil
+	}
+	return a.member.leave(ctx, api.Incarnation{Intent: string(a.options.intent)})
 }

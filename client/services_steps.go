@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
 )
 
 // The drain's own work in each phase, besides the tasks of the application.
@@ -139,7 +141,7 @@ func (d *drain) leave(ctx context.Context) (int, error) {
 	if !d.app.member.reachable() {
 		return 0, nil
 	}
-	if err := d.app.member.leave(ctx, d.why.crash()); err != nil {
+	if err := d.app.member.leave(ctx, api.Incarnation{Crash: d.why.crash()}); err != nil {
 		d.app.log.Warn("could not report the exit; the instance counts as lost when its lease ends", "error", err)
 	}
 	return 0, nil

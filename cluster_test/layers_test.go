@@ -73,6 +73,7 @@ var house = map[string]room{
 	"transport/raftlog":      {outside: []string{hclog}},
 	"transport":              {own: []string{"transport/raftlog"}, outside: []string{raftLib, unix}},
 	"internal/replica/store": {own: []string{"transport/raftlog"}, outside: []string{raftLib, hclog, bbolt, unix}},
+	"fsm/simulation":         {},
 	"internal/leader":        {own: []string{"fsm"}},
 	"internal/replica":       {own: []string{"fsm", "internal/leader", "internal/reach", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
 	"internal/cache/claim":   {own: []string{"internal/tempo", "internal/cache/shard", "fsm", "internal/cache/health", "internal/leader", "internal/mapping", "internal/mysql", "internal/rediscache"}},

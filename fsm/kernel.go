@@ -40,6 +40,7 @@ type kernel struct {
 	changes   []Change
 	touched   []touch
 
+	onSignOfLife func(Session)             // called for a renewal of a session with LogNextRenewal; set by New
 	onSessionEnd func(Session, sessionEnd) // informs the domains; set by New
 }
 

@@ -14,6 +14,8 @@ type Session struct {
 	Instance    string `cbor:"7,keyasint,omitempty"`
 	Index       uint64 `cbor:"8,keyasint"`
 	Token       uint64 `cbor:"9,keyasint,omitempty"` // the access token that opened it; no other may use it
+
+	LogNextRenewal bool `cbor:"10,keyasint,omitempty" json:",omitempty"` // the state waits for a sign of life
 }
 
 // SessionResult is the result of the session commands.
@@ -58,7 +60,7 @@ func (k *kernel) openSession(id, name string, ttlMs uint64, instance string) Res
 	return Result{Session: &SessionResult{ID: id, TTLMs: ttlMs, Generation: 1, Deadline: v.Deadline}}
 }
 
-// RenewSessions logs the first keepalives of a term.
+// RenewSessions logs the first keepalives of a term, and those of sessions with LogNextRenewal.
 type RenewSessions struct {
 	IDs []string `cbor:"1,keyasint"`
 }
@@ -77,7 +79,12 @@ func (c RenewSessions) apply(k *kernel) Result {
 		v.RenewedTerm = k.counters.Term
 		v.Deadline = k.counters.Now + v.TTLMs
 		v.Index = k.nextRevision()
+		wasAwaited := v.LogNextRenewal
+		v.LogNextRenewal = false
 		k.sessions.set(id, v)
+		if wasAwaited {
+			k.onSignOfLife(v)
+		}
 	}
 	return Result{Session: &r}
 }

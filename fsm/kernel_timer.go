@@ -30,7 +30,7 @@ const (
 	timerOverBudget
 	timerAwaited // a replacement is awaited no longer
 	timerForce
-	timerObserve // end of a rollout's observation
+	timerObserve // end of a rollout's observation, or of its wait for a replacement
 	timerRollout // deadline of a rollout
 	timerCleanup // a cleanup may begin
 )

@@ -186,6 +186,8 @@ type Record struct {
 	Crashes     uint64 `cbor:"12,keyasint,omitempty" json:",omitempty"`
 	LastCrash   string `cbor:"13,keyasint,omitempty" json:",omitempty"` // names the instance and the cause
 	LastCrashAt uint64 `cbor:"14,keyasint,omitempty" json:",omitempty"` // cluster time
+
+	Suspicion *suspicion `cbor:"15,keyasint,omitempty" json:",omitempty"` // nil unless the last restart was unsuccessful
 }
 
 // High is a number of instances that were available together, and when that was first so.
@@ -275,7 +277,8 @@ func (s *services) recordAvailable(service string) {
 // and the detection of the loss. If its replacement became available in that time, the two were counted together,
 // although they never were available together.
 func (s *services) recordSilence(v Instance, lastSign uint64) {
-	if v.Available() {
+	drainedWhileSilent := v.ProvesLife && v.Counted && v.From == InstanceReady && v.Failing == "" && v.GrantedAt > lastSign
+	if v.Available() || drainedWhileSilent {
 		s.lowerHighs(v.Service, lastSign+1)
 	}
 }

@@ -19,10 +19,15 @@ func (c DrainInstance) reduced(int) Command {
 	return c
 }
 
-func (c FinishInstance) level() int { return levelIf(c.Crash != "", crashLevel) }
+func (c FinishInstance) level() int {
+	return max(levelIf(c.Crash != "", crashLevel), levelIf(c.Intent != "", restartLevel))
+}
 
-func (c FinishInstance) reduced(int) Command {
-	c.Crash = ""
+func (c FinishInstance) reduced(level int) Command {
+	c.Intent = ""
+	if level < crashLevel {
+		c.Crash = ""
+	}
 	return c
 }
 
@@ -66,7 +71,7 @@ func (s *services) rolloutSawFailure(v Instance) {
 		return
 	}
 	at := slices.IndexFunc(p.Steps, func(step RolloutStep) bool { return step.Service == v.Service })
-	if !p.Steps[at].Begun {
+	if !p.Steps[at].Begun || !p.blames(p.Steps[at], v) {
 		return
 	}
 
@@ -74,7 +79,7 @@ func (s *services) rolloutSawFailure(v Instance) {
 	p.Failure = text.Clip(v.describeFailure(), ErrorBytesMax)
 	targets := p.Steps[p.Step].Targets
 	i := slices.IndexFunc(targets, func(t RolloutTarget) bool { return t.ID == v.ID || t.Successor == v.ID })
-	if i >= 0 && targets[i].State == TargetPending {
+	if i >= 0 && targets[i].State == TargetPending && !p.JudgesNew {
 		p.Failure = text.Clip("before its restart, "+p.Failure, ErrorBytesMax)
 	}
 	if i >= 0 {

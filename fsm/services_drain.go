@@ -209,7 +209,7 @@ func (s *services) undo(v Instance) Instance {
 	s.recordUndo(v.Service)
 	v.Ticket, v.Grant, v.OverBudget, v.Intent, v.Reason, v.Phase, v.Rollout = 0, 0, false, "", "", "", 0
 	v.GrantedAt, v.DrainUntil, v.PhaseSince, v.Keys, v.Notes = 0, 0, 0, nil, nil
-	v.Crash = ""
+	v.Crash, v.CutOff = "", nil
 	switch {
 	case queued:
 		v.AvailableAt = availableAt
@@ -266,19 +266,10 @@ func (v Instance) drainMs() uint64 {
 	return sum
 }
 
-// TransactionsOverdue reports whether the instance drains and the phase that waits for its transactions has ended.
-func (v Instance) TransactionsOverdue(now uint64) bool {
-	at := phaseNumber(v.Phase) - phaseNumber("transactions")
-	if v.State != InstanceDraining || at < 0 {
-		return false
-	}
-	limit := uint64(0)
-	for _, p := range v.Phases {
-		if p.Phase == "transactions" {
-			limit = p.LimitMs
-		}
-	}
-	return at > 0 || now > v.PhaseSince+limit
+// TransactionsOverdue reports whether the instance drains, and has reported a phase after the one that waits for its transactions.
+// The time does not matter, because that phase may also use what other phases do not need.
+func (v Instance) TransactionsOverdue(uint64) bool {
+	return v.State == InstanceDraining && phaseNumber(v.Phase) > phaseNumber("transactions")
 }
 
 // ReportPhase records the progress of a drain. Reports have rising sequence numbers; an old one changes nothing. If a
@@ -293,6 +284,15 @@ type ReportPhase struct {
 	Unfinished  bool      `cbor:"6,keyasint,omitempty"` // the report has Keys and Notes
 	Keys        []RowRef  `cbor:"7,keyasint,omitempty"`
 	Notes       []string  `cbor:"8,keyasint,omitempty"`
+
+	CutOff []Connections `cbor:"9,keyasint,omitempty" json:",omitempty"` // see Instance; empty: unchanged
+}
+
+func (c ReportPhase) level() int { return levelIf(len(c.CutOff) > 0, restartLevel) }
+
+func (c ReportPhase) reduced(int) Command {
+	c.CutOff = nil
+	return c
 }
 
 func (ReportPhase) kind() Kind { return kindReportPhase }
@@ -314,6 +314,9 @@ func (c ReportPhase) apply(s *services) Result {
 		v.PhaseSince = s.counters.Now
 	}
 	v.Phase, v.PhaseSeq, v.Counters = c.Phase, c.Seq, c.Counters
+	if len(c.CutOff) > 0 {
+		v.CutOff = c.CutOff
+	}
 	if c.Unfinished {
 		v.Keys, v.Notes = c.Keys, c.Notes
 	}
@@ -327,7 +330,7 @@ func (c ReportPhase) valid() bool {
 	if c.Incarnation == 0 || len(c.Counters) > CountersMax || len(c.Keys) > LeftoversMax || len(c.Notes) > NotesMax {
 		return false
 	}
-	return phaseNumber(c.Phase) >= 0 &&
+	return phaseNumber(c.Phase) >= 0 && validConnections(c.CutOff) &&
 		!slices.ContainsFunc(c.Counters, func(n Counter) bool { return n.Name == "" || len(n.Name) > IDBytesMax }) &&
 		!slices.ContainsFunc(c.Keys, func(k RowRef) bool {
 			return k.PK == "" || len(k.PK) > PKBytesMax || len(k.Mapping) > NameBytesMax
@@ -354,10 +357,14 @@ type ReportConnections struct {
 
 func (ReportConnections) kind() Kind { return kindReportConnections }
 
-func (c ReportConnections) apply(s *services) Result {
-	if len(c.Connections) > SourcesShownMax || slices.ContainsFunc(c.Connections, func(x Connections) bool {
+func validConnections(all []Connections) bool {
+	return len(all) <= SourcesShownMax && !slices.ContainsFunc(all, func(x Connections) bool {
 		return x.Source == "" || len(x.Source) > NameBytesMax || len(x.IDs) > ConnectionsMax
-	}) {
+	})
+}
+
+func (c ReportConnections) apply(s *services) Result {
+	if !validConnections(c.Connections) {
 		return refuse(CodeInvalid, "too many connections, or sources")
 	}
 	if !c.validIssuers() {

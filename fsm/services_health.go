@@ -52,6 +52,10 @@ func (s *services) rolloutSawFailing(v Instance) {
 	if !working || p.Rules.Intent != RolloutRestart || p.Step >= len(p.Steps) || p.Steps[p.Step].Service != v.Service || !p.Steps[p.Step].Begun {
 		return
 	}
+	if !p.blames(p.Steps[p.Step], v) {
+		return
+	}
+
 	p = p.own()
 	step, why := &p.Steps[p.Step], "fails its ready check"
 	switch i := slices.IndexFunc(step.Targets, func(t RolloutTarget) bool { return t.ID == v.ID || t.Successor == v.ID }); {

@@ -77,10 +77,15 @@ type Instance struct {
 	KeepIfLost   bool          `cbor:"52,keyasint,omitempty" json:",omitempty"` // its row stays while it is lost and missed, see keepsLost
 	Crash        string        `cbor:"56,keyasint,omitempty" json:",omitempty"` // how it has crashed, such as "exit code 1"; empty if it has not
 
+	ProvesLife       bool   `cbor:"57,keyasint,omitempty" json:",omitempty"` // it needs a sign of life to become available
+	SeenAt           uint64 `cbor:"58,keyasint,omitempty" json:",omitempty"` // cluster time of the last sign of life that it was asked for
+	FirstIncarnation uint64 `cbor:"59,keyasint,omitempty" json:",omitempty"` // of its process, if it continues a lost instance
+
 	Keys        []RowRef           `cbor:"36,keyasint,omitempty"` // rows whose cache entries may be stale, as it reported at its end
 	Notes       []string           `cbor:"37,keyasint,omitempty"` // other unfinished work that it reported
 	Connections []Connections      `cbor:"38,keyasint,omitempty"`
-	Origins     []ConnectionOrigin `cbor:"55,keyasint,omitempty"` // one for each of Connections, or none
+	Origins     []ConnectionOrigin `cbor:"55,keyasint,omitempty"`                   // one for each of Connections, or none
+	CutOff      []Connections      `cbor:"61,keyasint,omitempty" json:",omitempty"` // those whose work its drain has given up; empty if it does not report that
 	LocksFreed  uint32             `cbor:"39,keyasint,omitempty"`
 	Reaping     []ReapingStep      `cbor:"40,keyasint,omitempty"`
 	Unreaped    bool               `cbor:"41,keyasint,omitempty"` // it has ended, and the reaper must clean up after it
@@ -138,6 +143,8 @@ type RegisterInstance struct {
 	Continues  string `cbor:"11,keyasint,omitempty" json:",omitempty"` // id of the lost incarnation of the same process
 	NoUndoFrom string `cbor:"12,keyasint,omitempty" json:",omitempty"` // see Instance
 	KeepIfLost bool   `cbor:"13,keyasint,omitempty" json:",omitempty"` // see Instance
+	ProvesLife bool   `cbor:"14,keyasint,omitempty" json:",omitempty"` // see Instance
+	KeepsStart bool   `cbor:"15,keyasint,omitempty" json:",omitempty"` // with Continues: set Instance.FirstIncarnation
 }
 
 func (RegisterInstance) kind() Kind { return kindRegisterInstance }
@@ -167,6 +174,11 @@ func (c RegisterInstance) apply(s *services) Result {
 	s.openSession(c.Session, c.Name, c.TTLMs, c.ID)
 	v := Instance{ID: c.ID, Service: c.Service, Name: c.Name, Incarnation: s.nextToken(), Session: c.Session, Address: c.Address,
 		GraceMs: c.GraceMs, Phases: c.Phases, Platform: c.Platform, Labels: c.Labels, Creator: s.creator(), NoUndoFrom: c.NoUndoFrom, KeepIfLost: c.KeepIfLost}
+	v.ProvesLife = c.ProvesLife
+	if c.KeepsStart {
+		lost, _ := s.instances.get(c.Continues)
+		v.FirstIncarnation = max(1, lost.started()) // a forgotten instance counts as older than every rollout
+	}
 	if c.Continues != "" {
 		v = s.continueLost(v, c.Continues)
 	}
@@ -259,7 +271,9 @@ func (s *services) indexInstance(v Instance) {
 	if v.Unreaped {
 		s.unreaped.add(pair{num: v.Incarnation, name: v.ID})
 	}
-	s.timeInstance(timerAvailable, v.AvailableAt, v.ID)
+	if !s.awaitsSignOfLife(v) {
+		s.timeInstance(timerAvailable, v.AvailableAt, v.ID)
+	}
 	s.timeInstance(timerOverBudget, v.GrantBy, v.ID)
 	s.timeInstance(timerAwaited, v.AwaitedUntil, v.ID)
 	if v.State == InstanceDraining {
@@ -350,6 +364,7 @@ func (s *services) endInstance(v Instance, to InstanceState) {
 		v.Reaping = append(slices.Clip(v.Reaping), ReapingStep{Step: ReapLocks, Detail: locksFreed(v), At: s.counters.Now})
 	}
 	v = s.moveInstance(v, to)
+	s.recordScaleDown(v)
 	s.rolloutSawEnd(v)
 	s.reconsider(v.Service)
 	s.considerCleanups(v.Service)
@@ -381,6 +396,7 @@ type FinishInstance struct {
 	Incarnation uint64 `cbor:"2,keyasint"`
 	Left        bool   `cbor:"3,keyasint,omitempty"`
 	Crash       string `cbor:"4,keyasint,omitempty" json:",omitempty"` // only with Left; see Instance
+	Intent      string `cbor:"5,keyasint,omitempty" json:",omitempty"` // only with Left: it ends by itself and on purpose, to restart or for good
 }
 
 func (FinishInstance) kind() Kind { return kindFinishInstance }
@@ -390,11 +406,17 @@ func (c FinishInstance) apply(s *services) Result {
 	switch {
 	case c.Incarnation == 0:
 		return refuse(CodeInvalid, "incarnation is required")
+	case c.Intent != "" && c.Intent != IntentRestart && c.Intent != IntentRemove:
+		return refuse(CodeInvalid, "intent must be restart or remove")
 	case code == CodeStaleIncarnation && v.State == InstanceLeft && v.Incarnation == c.Incarnation:
 		return s.instanceResult(v)
 	case code != "":
 		return refuseInstance(code)
 	case c.Left:
+		if c.Intent != "" && v.Ticket == 0 {
+			v.Intent = c.Intent
+			v = s.putInstance(v)
+		}
 		s.recordCrash(v, c.Crash)
 		s.endSession(v.Session, sessionClosed)
 		v, _ = s.instances.get(c.ID)

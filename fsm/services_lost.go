@@ -22,21 +22,25 @@ const (
 )
 
 func (c RegisterInstance) level() int {
-	return levelIf(c.Continues != "" || c.NoUndoFrom != "" || c.KeepIfLost, 3)
+	return max(levelIf(c.Continues != "" || c.NoUndoFrom != "" || c.KeepIfLost, 3), levelIf(c.ProvesLife || c.KeepsStart, restartLevel))
 }
 
-func (c RegisterInstance) reduced(int) Command {
-	c.Continues, c.NoUndoFrom, c.KeepIfLost = "", "", false
+func (c RegisterInstance) reduced(level int) Command {
+	c.ProvesLife, c.KeepsStart = false, false
+	if level < 3 {
+		c.Continues, c.NoUndoFrom, c.KeepIfLost = "", "", false
+	}
 	return c
 }
 
 func (c NewRollout) level() int {
-	return max(levelIf(c.AwaitLost, 3), levelIf(c.FollowReplacements, crashLevel))
+	return max(levelIf(c.AwaitLost, 3), levelIf(c.FollowReplacements, crashLevel), levelIf(c.JudgeNew, restartLevel))
 }
 
 func (c NewRollout) reduced(level int) Command {
 	c.AwaitLost = c.AwaitLost && level >= 3
-	c.FollowReplacements = false
+	c.FollowReplacements = c.FollowReplacements && level >= crashLevel
+	c.JudgeNew = false
 	return c
 }
 
@@ -96,6 +100,10 @@ func (r *rolloutRun) addLost() {
 		if len(r.step.Targets) == RolloutTargetsMax {
 			return
 		}
+		if r.p.JudgesNew && slices.ContainsFunc(r.step.Targets, func(t RolloutTarget) bool { return t.Name == v.Name }) {
+			continue // it has a place as a missing suspect
+		}
+
 		t := RolloutTarget{ID: v.ID, Name: v.Name, State: TargetSkipped, Why: whyLostReplaced}
 		if r.s.missed(service, v) {
 			t.State, t.Why = TargetPending, whyLostAwaited
@@ -124,9 +132,9 @@ func (r *rolloutRun) lostTarget(t RolloutTarget) RolloutTarget {
 func (r *rolloutRun) giveUpLost() bool {
 	waitsForMore := slices.ContainsFunc(r.step.Targets, func(t RolloutTarget) bool {
 		v, _ := r.s.instances.get(t.ID)
-		return !t.State.through() && (!t.lost() || v.AwaitedUntil != 0)
+		return !t.State.through() && (!t.lost() || t.State == TargetWaiting || v.AwaitedUntil != 0)
 	})
-	if waitsForMore || r.through() || !r.step.Begun {
+	if waitsForMore || r.p.VacancyDueAt != 0 || r.through() || !r.step.Begun {
 		return false
 	}
 	var names []string

@@ -7,7 +7,8 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-// A rollout with FollowsReplacements does not depend on reports of crashes, which older clients do not send:
+// A rollout with FollowsReplacements does not depend on reports of crashes, which older clients do not send. With JudgesNew,
+// services_place.go replaces follow, and keeps these rules:
 //
 //   - A target is done only when its latest replacement is available. If that one exits, the target waits for the next.
 //   - The observation begins anew whenever a canary is unavailable, so short lives never add up to a full observation.

@@ -81,7 +81,19 @@ type Rollout struct {
 	FollowsReplacements bool   `cbor:"16,keyasint,omitempty" json:",omitempty"` // see services_replacement.go; only for a restart
 	Failure             string `cbor:"17,keyasint,omitempty" json:",omitempty"` // the step's latest; only with FollowsReplacements
 
+	JudgesNew    bool   `cbor:"18,keyasint,omitempty" json:",omitempty"` // see services_restart.go; only with FollowsReplacements
+	VacancyDueAt uint64 `cbor:"19,keyasint,omitempty" json:",omitempty"` // cluster time at which the next wait for a replacement ends
+	ObservedTo   uint64 `cbor:"20,keyasint,omitempty" json:",omitempty"` // equals ObserveTo once that has passed, while signs of life are awaited
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
+}
+
+// whyCanaryThrough is stored in rollouts, so it must not change.
+const whyCanaryThrough = "the canary is through: resume to go on"
+
+// PausedAfterCanary reports whether the rollout has paused itself because of PauseAfter.
+func (p Rollout) PausedAfterCanary() bool {
+	return p.State == RolloutPaused && p.Why == whyCanaryThrough
 }
 
 // RolloutStep is one service of a rollout.
@@ -93,6 +105,14 @@ type RolloutStep struct {
 	Targets []RolloutTarget `cbor:"5,keyasint,omitempty"` // in the order in which they stop
 
 	Exits []uint8 `cbor:"6,keyasint,omitempty" json:",omitempty"` // for each target, how many of its replacements have exited
+
+	// The other fields are only for a rollout with JudgesNew.
+	Places       []place `cbor:"7,keyasint,omitempty" json:",omitempty"`  // one for each target
+	Since        uint64  `cbor:"8,keyasint,omitempty" json:",omitempty"`  // later incarnations are new
+	SuspectSince uint64  `cbor:"9,keyasint,omitempty" json:",omitempty"`  // later incarnations are suspects if the rollout does not succeed
+	Suspects     int     `cbor:"10,keyasint,omitempty" json:",omitempty"` // how many of the first targets are suspects
+	LastStartAt  uint64  `cbor:"11,keyasint,omitempty" json:",omitempty"` // cluster time at which the newest target registered
+	MayShrink    bool    `cbor:"12,keyasint,omitempty" json:",omitempty"` // there is a reason why fewer new instances may come than it has targets
 }
 
 // TargetState is the state of one instance in a rollout.
@@ -138,6 +158,7 @@ type NewRollout struct {
 
 	AwaitLost          bool `cbor:"4,keyasint,omitempty" json:",omitempty"` // see Rollout
 	FollowReplacements bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Rollout
+	JudgeNew           bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // see Rollout
 }
 
 func (NewRollout) kind() Kind { return kindNewRollout }
@@ -161,6 +182,7 @@ func (c NewRollout) apply(s *services) Result {
 	p.ID, p.CreatedAt, p.Creator = s.nextToken(), s.counters.Now, s.creator()
 	p.AwaitsLost = c.AwaitLost
 	p.FollowsReplacements = c.FollowReplacements && c.Rules.Intent == RolloutRestart
+	p.JudgesNew = c.JudgeNew && p.FollowsReplacements
 	s.putRollout(p)
 	if c.Start {
 		s.auditRollout("rollouts.start", p, c.WallMs, p.Rules.Reason)
@@ -261,7 +283,12 @@ func (s *services) indexRollout(p Rollout) {
 	if !p.State.underWay() {
 		return
 	}
-	if p.ObserveTo != 0 && p.State == RolloutRunning { // a paused one is looked at when it resumes
+	if p.VacancyDueAt != 0 {
+		s.setTimer(timer{due: p.VacancyDueAt, what: timerObserve, id: p.ID})
+	}
+
+	// A timer that has fired must not come back with a snapshot, because only one replica would then act on it.
+	if p.ObserveTo != 0 && p.ObserveTo != p.ObservedTo && p.State == RolloutRunning { // a paused one is looked at when it resumes
 		s.setTimer(timer{due: p.ObserveTo, what: timerObserve, id: p.ID})
 	}
 	if p.DeadlineAt != 0 {
@@ -438,6 +465,7 @@ func (s *services) withdraw(p Rollout, all bool) Rollout {
 func (p Rollout) own() Rollout {
 	p.Steps = slices.Clone(p.Steps)
 	p.Steps[p.Step].Targets = slices.Clone(p.Steps[p.Step].Targets)
+	p.Steps[p.Step].Places = slices.Clone(p.Steps[p.Step].Places)
 	return p
 }
 
@@ -448,6 +476,7 @@ func (s *services) endRollout(p Rollout, to RolloutState, why string) Rollout {
 	}
 	p.State, p.Why, p.EndedAt, p.ObserveTo = to, why, s.counters.Now, 0
 	s.putRollout(p)
+	s.recordOutcome(p)
 	if service != "" {
 		s.grantQueued(service) // the withdrawn drains may have made room for others
 	}
@@ -456,7 +485,7 @@ func (s *services) endRollout(p Rollout, to RolloutState, why string) Rollout {
 
 func (s *services) observed(id, due uint64) {
 	p, ok := s.rollouts.get(id)
-	if ok && p.ObserveTo == due && p.State.underWay() {
+	if ok && (p.ObserveTo == due || p.VacancyDueAt == due) && p.State.underWay() {
 		s.reconsider(p.Steps[p.Step].Service)
 	}
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -23,17 +24,21 @@ func (s *services) advanceRollout(service string) (asked bool) {
 	}
 	p := was.own()
 	run := rolloutRun{s: s, p: &p, step: &p.Steps[p.Step]}
-	if p.State == RolloutRunning && !run.step.Begun {
-		run.begin()
+	begin, look := run.begin, run.look
+	if p.JudgesNew {
+		begin, look = run.beginRestart, run.lookAtPlaces
 	}
-	run.look()
+	if p.State == RolloutRunning && !run.step.Begun {
+		begin()
+	}
+	look()
 	if run.failures() >= int(p.Rules.HaltAfter) {
 		s.endRollout(s.withdraw(p, false), RolloutFailed, run.reason())
 		return false
 	}
 	run.requireCanary()
 	if p.State == RolloutRunning {
-		asked = run.move()
+		asked = run.move() || run.makeRoom()
 	}
 	if run.changed {
 		s.putRollout(p)
@@ -44,11 +49,11 @@ func (s *services) advanceRollout(service string) (asked bool) {
 	case p.State != RolloutRunning || !run.through():
 		return asked
 	case p.Step == len(p.Steps)-1:
-		s.endRollout(p, RolloutSucceeded, sayUnreached(p.Unreached()))
+		s.endRollout(p, RolloutSucceeded, cmp.Or(sayUnreached(p.Unreached()), p.sayUncleanEnds()))
 		return false
 	}
 	p.Step, p.Stage, p.Strays, p.ObserveTo = p.Step+1, "", 0, 0
-	p.Failure = ""
+	p.Failure, p.VacancyDueAt = "", 0
 	s.putRollout(p)
 	s.reconsider(p.Steps[p.Step].Service)
 	return false
@@ -217,13 +222,13 @@ func (r *rolloutRun) move() (asked bool) {
 		r.p.ObserveTo = r.s.counters.Now + r.p.Rules.ObserveMs
 		return r.move()
 	case StageObserving:
-		if r.s.counters.Now < r.p.ObserveTo {
+		if r.s.counters.Now < r.p.ObserveTo || r.p.JudgesNew && r.p.Rules.ObserveMs > 0 && !r.canariesAlive() {
 			return false
 		}
 		r.stage(StageWaves)
 		r.p.ObserveTo = 0
 		if r.p.Rules.PauseAfter {
-			r.p.State, r.p.Why = RolloutPaused, "the canary is through: resume to go on"
+			r.p.State, r.p.Why = RolloutPaused, whyCanaryThrough
 			return false
 		}
 		return r.move()
@@ -255,12 +260,12 @@ func (r *rolloutRun) waves() (asked bool) {
 
 // done reports whether a wave is through. A lost instance does not hold up the waves behind it.
 func (r *rolloutRun) done(from, to int) bool {
-	return !slices.ContainsFunc(r.step.Targets[from:to], func(t RolloutTarget) bool { return !t.State.through() && !t.lost() })
+	return !slices.ContainsFunc(r.step.Targets[from:to], func(t RolloutTarget) bool { return !t.State.through() && (!t.lost() || t.State == TargetWaiting) })
 }
 
 func (r *rolloutRun) ask(from, to int) (asked bool) {
 	for i := from; i < to; i++ {
-		if t := r.step.Targets[i]; t.State == TargetPending && !t.lost() {
+		if t := r.step.Targets[i]; t.State == TargetPending && !t.lost() && !r.awaitsSuspects(i) {
 			asked = r.askOne(i) || asked
 		}
 	}
@@ -275,7 +280,7 @@ func (r *rolloutRun) askWithinRoom() (asked bool) {
 			continue
 		}
 		v, _ := r.s.instances.get(r.step.Targets[i].ID)
-		if v.State == InstanceReady && (!r.s.mayTake(v) || v.Failing == "" && r.s.drains.count(r.step.Service) > 0) {
+		if r.awaitsSuspects(i) || v.State == InstanceReady && (!r.s.mayTake(v) || v.Failing == "" && r.s.drains.count(r.step.Service) > 0) {
 			return asked
 		}
 		asked = r.askOne(i) || asked

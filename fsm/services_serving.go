@@ -60,6 +60,10 @@ func (s *services) availableDue(id string, due uint64) {
 	if !ok || v.AvailableAt != due {
 		return
 	}
+	if v.ProvesLife {
+		s.askSignOfLife(v)
+		return
+	}
 	s.putInstance(s.timeAvailable(v))
 	s.recordAvailable(v.Service)
 	s.reconsider(v.Service)

@@ -42,6 +42,9 @@ func (s *services) WhyInstance(v Instance) Why {
 	case InstanceRegistered:
 		return Why{Text: name + " has started and is not ready yet.", Since: now, Next: "Look at its log: it is ready when it says so itself."}
 	case InstanceReady:
+		if s.awaitsSignOfLife(v) {
+			return Why{Text: name + " has sent no keepalive since its min-ready time ended.", Since: v.AvailableAt, Next: "Check that its process is running."}
+		}
 		if v.AvailableAt != 0 {
 			return Why{Text: name + " is ready, and waits for its service's min-ready time.", Since: now, Ends: v.AvailableAt}
 		}
@@ -296,7 +299,7 @@ func (s *services) WhyRollout(p Rollout) Why {
 	case RolloutFailed:
 		w := p.whyEnded(name + " has failed")
 		if p.Failure != "" {
-			w.Next = "Look at that instance's log, deploy a working release, and start a new rollout. Its --halt-after can tolerate more failures."
+			w.Next = "Look at that instance's log. Then install the former release or a fix, and start a new rollout."
 		}
 		return w
 	case RolloutCancelled:
@@ -333,7 +336,7 @@ func (s *services) whyTargets(p Rollout, step RolloutStep) (out []Why) {
 	var lost []Why
 	for _, t := range step.Targets {
 		v, known := s.instances.get(t.ID)
-		if !known { // a long observation outlasts the row of the stopped instance
+		if !known || p.JudgesNew && t.Successor != "" { // a long observation outlasts the row of the stopped instance
 			v, known = s.instances.get(t.Successor)
 		}
 		switch {
@@ -343,8 +346,8 @@ func (s *services) whyTargets(p Rollout, step RolloutStep) (out []Why) {
 				Next: "The rollout fails unless it comes back or is replaced. If it is gone for good: quiesce service accept " + text.Shell(step.Service)})
 		case t.State == TargetQueued, t.State == TargetDraining, t.State == TargetWaiting:
 			w := s.WhyInstance(v)
-			if v.AwaitedUntil != 0 {
-				w.Ends, w.Next = v.AwaitedUntil, strings.TrimSpace("The rollout fails if it does not come in time. "+w.Next)
+			if v.AwaitedUntil != 0 || p.JudgesNew && !v.State.Live() {
+				w.Ends, w.Next = cmp.Or(v.AwaitedUntil, p.VacancyDueAt), strings.TrimSpace("The rollout fails if it does not come in time. "+w.Next)
 			}
 			out = append(out, w)
 		case t.State == TargetPending && next.ID == "":

@@ -14,6 +14,7 @@ type State struct {
 func New() *State {
 	k := newKernel()
 	s := &State{kernel: k, locks: newLocks(k), services: newServices(k), cachesync: newCachesync(k)}
+	s.onSignOfLife = s.sawSignOfLife
 	s.onSessionEnd = s.sessionEnded
 	s.countTables()
 	return s

@@ -117,7 +117,7 @@ func (st *story) command() Command {
 	case 0, 1:
 		return OpenSession{ID: session, TTLMs: SessionTTLMinMs + uint64(st.r.IntN(2000))}
 	case 2:
-		return RenewSessions{IDs: []string{session, st.name("s", 6)}}
+		return RenewSessions{IDs: []string{session, st.name("s", 6), fmt.Sprint("is", st.next-st.next%4)}}
 	case 3:
 		return CloseSession{ID: session}
 	case 4:
@@ -136,8 +136,9 @@ func (st *story) command() Command {
 			Phases: []PhaseLimit{{Phase: "reject", LimitMs: uint64(st.r.IntN(50))}}, Platform: []string{"", "", "", PlatformKubernetes}[st.r.IntN(4)]}
 		if st.next%2 == 0 {
 			c.NoUndoFrom, c.KeepIfLost = "reject", true
+			c.ProvesLife = st.next%4 == 0
 			for _, lost := range st.s.mayStillRun(c.Service) {
-				c.Name, c.Continues = lost.Name, lost.ID
+				c.Name, c.Continues, c.KeepsStart = lost.Name, lost.ID, true
 			}
 		}
 		return c
@@ -303,7 +304,7 @@ func (st *story) rolloutCommand() Command {
 	if st.r.IntN(3) == 0 {
 		c.Intent, c.AllowZero = RolloutShutdown, true
 	}
-	return NewRollout{Rules: c, Start: st.r.IntN(3) > 0, AwaitLost: st.next%3 > 0, FollowReplacements: st.next%3 > 1}
+	return NewRollout{Rules: c, Start: st.r.IntN(3) > 0, AwaitLost: st.next%3 > 0, FollowReplacements: st.next%3 > 1 || st.next%6 == 1, JudgeNew: st.next%6 < 3}
 }
 
 func (st *story) rowRef() RowRef { return RowRef{Mapping: st.name("m", 2), PK: st.name("pk", 5)} }

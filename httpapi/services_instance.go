@@ -36,7 +36,7 @@ func (s *Server) registerInstance() operation[api.RegisterInstance, api.Register
 			}
 			return fsm.RegisterInstance{ID: randomID(), Session: randomID(), Service: b.Service, Name: b.Name, Address: b.Address, TTLMs: b.LeaseTTLMs,
 				GraceMs: grace, Phases: phases, Platform: b.Platform, Labels: labels,
-				Continues: b.Continues, NoUndoFrom: noUndoFrom(b), KeepIfLost: true}, nil
+				Continues: b.Continues, NoUndoFrom: noUndoFrom(b), KeepIfLost: true, KeepsStart: b.Continues != "", ProvesLife: provesLife(b)}, nil
 		},
 		answer: func(r fsm.Result) (api.Registered, int) {
 			s.rep.View(func(st *fsm.State) {
@@ -135,6 +135,13 @@ func instanceReady(_ context.Context, id string, b *api.Incarnation) (fsm.Comman
 	return fsm.SetInstanceReady{ID: id, Incarnation: b.Incarnation}, withoutCrash(b)
 }
 
+// provesLife reports whether an instance must send a keepalive after min_ready_ms to become available. The SDK, which declares its
+// phases, does that at once. A script may have chosen a long lease in order to send no keepalives at all.
+func provesLife(b *api.RegisterInstance) bool {
+	const shortLeaseMs = 60_000
+	return b.LeaseTTLMs <= shortLeaseMs || len(b.Phases) > 0
+}
+
 func reportHealth(_ context.Context, id string, b *api.ReportHealth) (fsm.Command, error) {
 	return fsm.ReportHealth{ID: id, Incarnation: b.Incarnation, Failing: b.Failing}, nil
 }
@@ -147,11 +154,17 @@ func withoutCrash(b *api.Incarnation) error {
 	if b.Crash != "" {
 		return invalid("body.crash", "is only for left and drain")
 	}
+	if b.Intent != "" {
+		return invalid("body.intent", "is only for left and drain")
+	}
 	return nil
 }
 
 func instanceLeft(_ context.Context, id string, b *api.Incarnation) (fsm.Command, error) {
-	return fsm.FinishInstance{ID: id, Incarnation: b.Incarnation, Left: true, Crash: b.Crash}, nil
+	if b.Crash != "" && b.Intent != "" {
+		return nil, invalid("body.intent", "cannot be combined with crash")
+	}
+	return fsm.FinishInstance{ID: id, Incarnation: b.Incarnation, Left: true, Crash: b.Crash, Intent: b.Intent}, nil
 }
 
 func drainInstance(_ context.Context, id string, b *api.DrainInstance) (fsm.Command, error) {
@@ -200,6 +213,9 @@ func (s *Server) reportPhase(ctx context.Context, id string, b *api.ReportPhase)
 		return nil, p
 	}
 	out := fsm.ReportPhase{ID: id, Incarnation: b.Incarnation, Phase: b.Phase, Seq: b.Seq, Counters: counters}
+	for _, c := range b.CutOff {
+		out.CutOff = append(out.CutOff, fsm.Connections{Source: c.Source, IDs: slices.Sorted(slices.Values(c.IDs))})
+	}
 	if b.Leftovers == nil {
 		return out, nil
 	}

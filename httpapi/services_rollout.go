@@ -20,7 +20,7 @@ func (s *Server) newRolloutOp() operation[api.NewRollout, api.RolloutStatus] {
 			if p != nil {
 				return nil, p
 			}
-			return fsm.NewRollout{Rules: rules, Start: c.body.Start, WallMs: wallMs(), AwaitLost: true, FollowReplacements: true}, nil
+			return fsm.NewRollout{Rules: rules, Start: c.body.Start, WallMs: wallMs(), AwaitLost: true, FollowReplacements: true, JudgeNew: true}, nil
 		},
 		answer: rolloutStatus,
 	}
@@ -204,7 +204,13 @@ func stepOf(v view, x fsm.Rollout, i int, step fsm.RolloutStep, whole bool, sums
 		v.Members(step.Service, func(fsm.Instance) bool { sums.Total++; return true })
 	}
 	sums.Total += len(step.Targets)
-	for _, t := range step.Targets {
+	for n, t := range step.Targets {
+		// The command line recognizes the pause after the canary by all other targets being pending or skipped. An instance
+		// that has ended by itself meanwhile must not hide that pause.
+		if x.JudgesNew && x.PausedAfterCanary() && i == x.Step && n >= step.Canary && t.State != fsm.TargetPending && t.State != fsm.TargetFailed {
+			t.State = fsm.TargetSkipped
+		}
+
 		switch t.State {
 		case fsm.TargetFailed:
 			sums.Failures++

@@ -90,6 +90,15 @@ func (n *node) Propose(_ context.Context, ops ...fsm.Op) ([]fsm.Result, error) {
 	if !n.leading {
 		return nil, httpapi.ErrNoLeader
 	}
+
+	// Advance skips the time in which an instance would have sent keepalives, so here none is needed to become available.
+	for i, op := range ops {
+		if register, ok := op.Command.(fsm.RegisterInstance); ok {
+			register.ProvesLife = false
+			ops[i].Command = register
+		}
+	}
+
 	results := n.applyLocked(ops...)
 	n.rearmLocked()
 	return results, nil

@@ -65,7 +65,8 @@ type Registered struct {
 // Incarnation is the body of an instance's own reports.
 type Incarnation struct {
 	Incarnation uint64 `json:"incarnation" minimum:"1" maximum:"9007199254740991"`
-	Crash       string `json:"crash,omitempty" maxLength:"256" doc:"Only for left. Set it if nobody has asked the instance to stop, to a cause such as exit code 1. A crash fails a running rollout"`
+	Crash       string `json:"crash,omitempty" maxLength:"256" doc:"Only for left. Set it if nobody has asked the instance to stop, to a cause such as exit code 1. The crash of a new instance fails a running rollout"`
+	Intent      string `json:"intent,omitempty" enum:"restart,remove" doc:"Only for left. Set it if the instance ends by itself and on purpose: restart if it will be started again, remove if not"`
 }
 
 // ReportHealth reports the result of an instance's ready check.
@@ -123,7 +124,7 @@ type DrainInstance struct {
 	Intent      string `json:"intent" enum:"restart,remove"`
 	KillInMs    uint64 `json:"kill_in_ms,omitempty" maximum:"3600000" doc:"Time until the platform kills the instance, or until an operator wants the drain to have ended. Such drains come first in the queue, and are granted in time for their phases even if the budget has no room"`
 	Reason      string `json:"reason,omitempty" maxLength:"256"`
-	Crash       string `json:"crash,omitempty" maxLength:"256" doc:"Set it if the instance ends although nobody has asked it to, to a cause such as exit code 1. A crash fails a running rollout"`
+	Crash       string `json:"crash,omitempty" maxLength:"256" doc:"Set it if the instance ends although nobody has asked it to, to a cause such as exit code 1. The crash of a new instance fails a running rollout"`
 }
 
 // InstanceWish is the body of pause, resume and undo.
@@ -141,6 +142,8 @@ type ReportPhase struct {
 	Seq         uint64            `json:"seq" minimum:"1" maximum:"9007199254740991" doc:"Rises with each report; a report with a lower number changes nothing"`
 	Counters    map[string]uint64 `json:"counters,omitempty" doc:"At most 16, such as requests in flight"`
 	Leftovers   *Leftovers        `json:"leftovers,omitempty" doc:"Everything that is unfinished now; absent: unchanged"`
+
+	CutOff []SourceConnections `json:"cut_off,omitempty" doc:"The reported connections whose work the drain has given up, with an entry for each source even if it has none. The leader then kills the transactions of these connections only. Absent: unchanged"`
 }
 
 // Leftovers is unfinished work that the cluster can take over if the instance does not finish it.

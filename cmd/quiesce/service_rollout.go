@@ -219,8 +219,9 @@ const rolloutNewLong = `Create a rollout that restarts or stops services, in the
 also after this command has ended.
 
 For each service the rollout restarts the canary, observes it, and restarts the others: in waves, or as many at
-a time as the disruption budget allows. It fails when an instance crashes, fails its ready check, is lost or
-forced, or gets no replacement. --halt-after tolerates some such failures.
+a time as the disruption budget allows. It fails when a new instance crashes, fails its ready check, or is lost
+or forced, and when no replacement comes. --halt-after tolerates some such failures. To retry or to roll back,
+install the release and run the same command again: it begins with the instances of the failed rollout.
 
 --check runs a command repeatedly while the canary is observed. If the command fails, the rollout fails. If it
 succeeds until the observation is over, the rollout goes on. The checks need this program: if it ends, the

@@ -36,6 +36,7 @@ type serviceRun struct {
 	set          func(flag string) bool
 	ttl          time.Duration
 	intent       string
+	recycles     bool
 	platform     string
 	gate         gate
 	drainFile    string
@@ -108,6 +109,8 @@ func (c *cli) runCommand() *cobra.Command {
 		"length of the lease: after this long without a keepalive, the instance counts as lost")
 	flags.StringVar(&r.intent, "intent", api.IntentRestart,
 		"restart: a replacement will come after a stop; remove: none will come")
+	flags.BoolVar(&r.recycles, "recycles", false,
+		"the command exits with 0 on purpose, as a worker does at its time limit, so that is no crash")
 	flags.StringVar(&r.platform, "platform", "",
 		"kubernetes or none (default kubernetes if $"+envKubernetes+" is set)")
 	flags.StringVar(&r.gate.file, "ready-file", "",

@@ -261,9 +261,20 @@ func (s *serving) watch(ctx context.Context) {
 		s.cli.say("the command ended too early, because it got the signal too. " +
 			"Send signals only to quiesce: with systemd set KillMode=mixed")
 		s.leave("")
+	case s.hasEndedAsPlanned():
+		ctx, cancel := context.WithTimeout(context.Background(), leaveFor)
+		defer cancel()
+		_ = s.app.LeaveAsPlanned(ctx) // if it fails, the lease expires
+		s.app.Close()
 	default:
 		s.leave(s.crashCause())
 	}
+}
+
+// hasEndedAsPlanned reports whether the command has succeeded, and is a worker that recycles itself or a job that runs once.
+func (s *serving) hasEndedAsPlanned() bool {
+	outcome, err := s.child.Outcome()
+	return err == nil && outcome.Signal == 0 && outcome.Code == 0 && (s.recycles || s.intent == api.IntentRemove)
 }
 
 // crashCause returns the exit code of the command, in words.
@@ -274,6 +285,8 @@ func (s *serving) crashCause() string {
 		return "an unknown exit code: " + err.Error()
 	case outcome.Signal != 0:
 		return fmt.Sprintf("exit code %d (%s)", 128+outcome.Signal, ending(outcome))
+	case outcome.Code == 0:
+		return ending(outcome) + " (if that is on purpose, give quiesce run the flag --recycles)"
 	}
 	return ending(outcome)
 }

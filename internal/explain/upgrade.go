@@ -43,6 +43,11 @@ var unusedBelow = [...][]string{
 		"Crashes are not recorded, so a rollout can promote a release that does not stay up.",
 		"An adopted cache cannot invalidate a row whose key columns have more than 512 bytes.",
 	},
+	8: {
+		"A rollout fails if an instance of the former release crashes, and a retry or a rollback may begin with a healthy instance.",
+		"A process that has died can become available while its lease lasts.",
+		"The leader has to estimate which transactions a draining instance has given up.",
+	},
 }
 
 // AwaitingUpgrade returns what is different while the cluster uses only the commands up to a level.

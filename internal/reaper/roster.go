@@ -2,6 +2,7 @@ package reaper
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -24,7 +25,7 @@ type claim struct {
 	doom           string // why its transactions must be killed; empty if it may have them
 	reportedAt     uint64 // cluster time
 	endedAt        uint64 // 0 while it is alive
-	flushingSince  uint64 // when it reported its phase, if that is flush or a later one; otherwise 0
+	flushingSince  uint64 // cluster time from which its transactions are spared; 0 if none is
 	proved         bool   // its id was issued by this server, since its last start
 	foreign        bool   // its id was issued by another server, or before the last start
 	lost           bool   // its lease has ended, and its process may serve on
@@ -64,11 +65,9 @@ func (r *roster) claims(source, issuer string, threads map[uint64]bool, now uint
 			if reported.Source != source {
 				continue
 			}
-			c := claim{instance: v.ID, name: v.Name, doom: doom(v, now), endedAt: v.EndedAt, lost: v.State == fsm.InstanceLost, reaped: v.EndedAt != 0 && !v.Unreaped}
-			if v.TransactionsOverdue(now) && v.Phase != "transactions" {
-				c.flushingSince = v.PhaseSince
-			}
+			c := claim{instance: v.ID, name: v.Name, flushingSince: flushingSince(v, now), endedAt: v.EndedAt, lost: v.State == fsm.InstanceLost, reaped: v.EndedAt != 0 && !v.Unreaped}
 			for n, id := range reported.IDs {
+				c.doom = doom(v, source, id, now)
 				by, since := v.OriginOf(i, n)
 				c.reportedAt, c.proved, c.foreign = since, by != "" && by == issuer, by != "" && by != issuer
 				if c.foreign && c.doom == "" {
@@ -93,15 +92,28 @@ func (c claim) beats(other claim) bool {
 	return c.reportedAt > other.reportedAt
 }
 
-// doom returns why an instance's transactions must be killed, or "".
-func doom(v fsm.Instance, now uint64) string {
+// doom returns why the transaction on a connection of an instance must be killed, or "".
+func doom(v fsm.Instance, source string, id, now uint64) string {
+	isCutOff := func(c fsm.Connections) bool { return c.Source == source && slices.Contains(c.IDs, id) }
 	switch {
 	case v.State == fsm.InstanceLost || v.State == fsm.InstanceForced:
 		return fmt.Sprintf("its instance %s is %s", v.Name, v.State)
-	case v.TransactionsOverdue(now):
+	case v.TransactionsOverdue(now) && (len(v.CutOff) == 0 || slices.ContainsFunc(v.CutOff, isCutOff)):
 		return fmt.Sprintf("its instance %s drains and is past the deadline of its transactions", v.Name)
 	}
 	return ""
+}
+
+// flushingSince returns the cluster time from which a transaction may belong to a flush, for a draining instance that does not
+// report which connections it has cut off. Otherwise it returns 0.
+func flushingSince(v fsm.Instance, now uint64) uint64 {
+	switch {
+	case !v.TransactionsOverdue(now) || len(v.CutOff) > 0:
+		return 0
+	case len(v.Notes) > 0: // it has given up some work, which may go on in MySQL and block the flush
+		return v.PhaseSince
+	}
+	return v.GrantedAt // the report of the phase may have been logged long after the flush began
 }
 
 // forget makes the next call read the state again.

@@ -14,21 +14,28 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
-func TestWatch_DrainPastTheDeadlineOfItsTransactionsLosesThemAtOnce(t *testing.T) {
+func TestWatch_DrainPastItsTransactionsLosesOnlyThoseThatItHasCutOff(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	task := w.task(w.own.MySQLDSN)
 	w.lead(task)
-	c := w.client(w.own.MySQLDSN)
+	c, flush := w.client(w.own.MySQLDSN), w.client(w.own.MySQLDSN)
 	m := w.log.register(t, "a")
-	w.log.report(t, m, source, c.thread)
+	w.log.report(t, m, source, c.thread, flush.thread)
 	w.log.Must(t, fsm.DrainInstance{ID: m.id, Incarnation: m.incarnation, Intent: fsm.IntentRestart})
 	w.log.Must(t, fsm.ReportPhase{ID: m.id, Incarnation: m.incarnation, Phase: "transactions", Seq: 1})
-	since := w.log.instance(m).PhaseSince
-	harness.Until(w, "ended", func() bool { return task.Status().Sources[0].Killed == 1 })
-	if had := w.log.Now() - since; had < 3_000 {
-		t.Errorf("its transactions had %d ms of 3000", had)
+	time.Sleep(6 * time.Second) // twice the phase's limit
+	if killed := task.Status().Sources[0].Killed; killed > 0 {
+		t.Fatalf("got %d killed transactions while the instance waits for them, want none", killed)
+	}
+
+	// To the leader, a flush looks as old as this if its report was held up.
+	cutOff := []fsm.Connections{{Source: source, IDs: []uint64{c.thread}}}
+	w.log.Must(t, fsm.ReportPhase{ID: m.id, Incarnation: m.incarnation, Phase: "flush", Seq: 2, CutOff: cutOff})
+	harness.Until(w, "ended", func() bool { return task.Status().Sources[0].Killed > 0 })
+	if !flush.commits(t) {
+		t.Error("the transaction of the flush was killed, want it to commit")
 	}
 	if v := w.log.instance(m); v.State != fsm.InstanceDraining {
 		t.Errorf("the instance is %s", v.State)

@@ -33,7 +33,7 @@ type lease struct {
 	ttlMs      uint64
 	deadline   uint64 // cluster time
 	generation uint64
-	logged     bool          // a renewal was logged in this term
+	logged     bool          // a renewal was logged in this term, and the state waits for no other
 	verdict    chan struct{} // set while an expiry is being logged; closed when its outcome is known
 	unknown    bool          // the outcome of the last expiry is unknown: no keepalive may be acknowledged
 }
@@ -60,7 +60,7 @@ func (ls *lessor) putLocked(v fsm.Session) {
 	}
 	have.ttlMs, have.generation = v.TTLMs, v.Generation
 	have.deadline = max(have.deadline, v.Deadline)
-	have.logged = v.RenewedTerm == ls.l.term
+	have.logged = v.RenewedTerm == ls.l.term && !v.LogNextRenewal
 }
 
 // changed updates the deadlines after a change of the state. The caller holds the machine's lock for writing.

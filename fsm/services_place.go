@@ -1,0 +1,247 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// When the instance of a target ends, its place is vacant until a new instance takes it. That is the one with the same name if
+// there is one. Otherwise any new instance will do, also one that has started earlier, because platforms may give a replacement
+// another name, and may start it first.
+
+// place is the state of a target in a restart with JudgesNew.
+type place struct {
+	VacantAt uint64 `cbor:"1,keyasint,omitempty"` // cluster time since which it waits for an instance
+	Taken    bool   `cbor:"2,keyasint,omitempty"` // the target's Successor was alive when the rollout last looked
+	Optional bool   `cbor:"3,keyasint,omitempty"` // the way in which that instance ended may mean that no other will come
+	Exits    uint8  `cbor:"4,keyasint,omitempty"` // of its new instances, without a known reason
+	SeenAt   uint64 `cbor:"5,keyasint,omitempty"` // cluster time of a canary's sign of life after the observation
+}
+
+// lossNoticedWithinMs is the usual time from the death of a process until its lease ends, with a change of leader in between.
+const lossNoticedWithinMs = 30_000
+
+const whyScaledAway = "it has stopped, and the service needs no replacement"
+
+// signalled reports whether the platform has stopped the instance, which may be a restart or a scale-down.
+func (v Instance) signalled() bool { return v.KillAt != 0 && v.Crash == "" }
+
+// removed reports whether the instance was asked to stop for good.
+func (v Instance) removed() bool { return v.Ticket != 0 && v.Intent == IntentRemove && v.Crash == "" }
+
+// finished reports whether the instance has ended by itself and on purpose, with the given intent.
+func (v Instance) finished(intent string) bool { return v.Ticket == 0 && v.Intent == intent }
+
+// lookAtPlaces updates the targets from the instances of the service.
+func (r *rolloutRun) lookAtPlaces() {
+	// Lost and failing instances are added as targets without a place.
+	r.step.Places = append(r.step.Places, make([]place, len(r.step.Targets)-len(r.step.Places))...)
+	targets, places, dueAt := slices.Clone(r.step.Targets), slices.Clone(r.step.Places), r.p.VacancyDueAt
+
+	for i := range r.step.Targets {
+		r.lookAtOld(i)
+		r.lookAtNew(i)
+	}
+	starting := r.fillVacancies()
+
+	r.p.VacancyDueAt = 0
+	for i := range r.step.Targets {
+		if r.step.isVacant(i) {
+			r.judgeVacancy(i, starting)
+		}
+	}
+
+	r.changed = r.changed || dueAt != r.p.VacancyDueAt || !slices.Equal(targets, r.step.Targets) || !slices.Equal(places, r.step.Places)
+}
+
+// isVacant reports whether a target waits for a new instance. One that is done does so while its new instance recycles itself.
+func (step *RolloutStep) isVacant(i int) bool {
+	t, at := step.Targets[i], step.Places[i]
+	return !at.Taken && (t.State == TargetWaiting || t.State == TargetPending && t.lost() || t.State == TargetDone && at.VacantAt != 0)
+}
+
+// lookAtOld follows the instance that a target is to stop, until it has ended.
+func (r *rolloutRun) lookAtOld(i int) {
+	t, at := &r.step.Targets[i], &r.step.Places[i]
+	if t.State.through() || t.State == TargetWaiting {
+		return
+	}
+
+	v, known := r.s.instances.get(t.ID)
+	if !known {
+		return // it was lost long ago
+	}
+	if v.State.Live() {
+		*t, *at = r.target(*t), place{}
+		return
+	}
+
+	// A process that died or began to drain just before the step may have had its replacement by then, which is another target.
+	// One that has neither served nor drained may have been a job.
+	diedEarlier := v.State == InstanceLost && v.EndedAt < r.step.LastStartAt+lossNoticedWithinMs
+	drainedEarlier := v.Grant != 0 && v.Grant < r.step.Since && v.GrantedAt <= r.step.LastStartAt
+	maybeJob := !v.Served && v.Phase == "" && i >= r.step.Suspects
+	*at = place{VacantAt: cmp.Or(at.VacantAt, r.s.counters.Now), Optional: v.signalled() || maybeJob}
+	r.step.MayShrink = r.step.MayShrink || diedEarlier || drainedEarlier || !v.Counted
+
+	switch {
+	case v.removed() && !r.hasOtherPlace(i):
+		t.State, at.Optional = TargetWaiting, true
+	case v.removed(), v.finished(IntentRemove), maybeJob && r.isComplete():
+		t.State, t.Why = TargetSkipped, whyScaledAway
+	case !v.lostInService():
+		t.State, t.Why = TargetWaiting, v.describeEnd()
+	case t.State == TargetPending && i >= max(r.step.Suspects, r.step.Canary):
+		t.Why = whyLostAwaited // it stays pending, so that it holds up no wave
+	default:
+		t.State, t.Why = TargetWaiting, whyLostAwaited
+		at.Optional = diedEarlier
+	}
+}
+
+// lookAtNew follows the new instance in the place of a target.
+func (r *rolloutRun) lookAtNew(i int) {
+	t, at := &r.step.Targets[i], &r.step.Places[i]
+	if !at.Taken || t.State != TargetWaiting && t.State != TargetDone {
+		return
+	}
+
+	v, _ := r.s.instances.get(t.Successor)
+	isJudged := t.State == TargetWaiting || r.p.Stage != StageWaves // any target may yet become a canary
+	switch {
+	case v.Available():
+		t.State = TargetDone
+	case v.State.Live():
+		// A canary that is paused or stopping is not being observed. The successor of a recycled one is still starting.
+		if isJudged && v.Counted {
+			r.reopen(i)
+		}
+	case v.finished(IntentRestart) && v.Counted:
+		at.Taken, at.VacantAt, at.Optional = false, v.EndedAt, false
+	case !isJudged:
+		at.Taken, at.VacantAt = false, 0
+	case v.removed() && r.hasOtherPlace(i):
+		r.reopen(i)
+		t.State, t.Why = TargetSkipped, whyScaledAway
+	case v.finished(IntentRemove) && !v.Counted:
+		at.Taken = false // it was a job, so the wait for the replacement goes on
+	default:
+		r.vacate(i, v)
+	}
+}
+
+// hasOtherPlace reports whether the release can be judged without a target. If not, an instance of a scale-up must stand in for it.
+func (r *rolloutRun) hasOtherPlace(i int) bool {
+	remains := func(t RolloutTarget) bool { return t.ID != r.step.Targets[i].ID && t.State != TargetSkipped }
+	return slices.ContainsFunc(r.step.Targets, remains)
+}
+
+// vacate frees the place of a new instance that has ended while it was judged. Older clients report a crash as a plain exit, so
+// such exits are counted.
+func (r *rolloutRun) vacate(i int, v Instance) {
+	t, at := &r.step.Targets[i], &r.step.Places[i]
+	at.Taken, at.VacantAt, at.Optional = false, v.EndedAt, v.signalled() || v.removed()
+	r.reopen(i)
+
+	if drainedOnRequest := v.Ticket != 0 && v.KillAt == 0; !drainedOnRequest {
+		at.Exits++
+	}
+	if at.Exits >= exitsMax {
+		*t = r.fail(*t, fmt.Sprintf("%s/%s does not stay up, and has exited %d times", v.Service, v.Name, exitsMax))
+	}
+}
+
+// reopen makes a target wait again. The observation of a canary begins anew, even if another instance takes its place at once.
+func (r *rolloutRun) reopen(i int) {
+	r.step.Targets[i].State = TargetWaiting
+	if i < r.step.Canary && r.p.Stage == StageObserving {
+		r.stage(StageCanary)
+		r.p.ObserveTo = 0
+	}
+}
+
+// fillVacancies gives the vacant places to new instances that have been ready. It returns those that are still starting, and have
+// the name of no target.
+func (r *rolloutRun) fillVacancies() (starting []Instance) {
+	placed, placeOf := map[string]bool{}, map[string]int{}
+	for i, t := range r.step.Targets {
+		placed[t.ID], placed[t.Successor] = true, true
+		if t.State != TargetSkipped {
+			placeOf[t.Name] = i
+		}
+	}
+
+	var others []Instance
+	for _, member := range r.s.members.all(r.step.Service) {
+		if placed[member.name] {
+			continue
+		}
+
+		v, _ := r.s.instances.get(member.name)
+		i, hasPlace := placeOf[v.Name]
+		switch {
+		case v.started() < r.step.Since: // it was lost when the step began, and is back
+			r.add(RolloutTarget{ID: v.ID, Name: v.Name, State: TargetPending}, place{})
+		case hasPlace:
+			r.fillByName(i, v)
+		case !v.Served:
+			starting = append(starting, v)
+		case v.Ticket == 0:
+			others = append(others, v)
+		}
+	}
+
+	// Lost instances come last, because nothing shows that the platform replaces them. A draining one may get its replacement early.
+	order := []TargetState{TargetWaiting, TargetDone}
+	if !slices.ContainsFunc(r.step.Targets, func(t RolloutTarget) bool { return t.State == TargetDraining }) {
+		order = append(order, TargetPending)
+	}
+	for _, state := range order {
+		for i, t := range r.step.Targets {
+			_, namesakeStarts := r.s.named[serviceName{r.step.Service, t.Name}]
+			if len(others) > 0 && t.State == state && r.step.isVacant(i) && !namesakeStarts {
+				r.fill(i, others[0])
+				others = others[1:]
+			}
+		}
+	}
+	return starting
+}
+
+// fillByName gives a place to the instance with the target's name, even if one with another name has stood in for it.
+func (r *rolloutRun) fillByName(i int, v Instance) {
+	t := &r.step.Targets[i]
+	isWanted := r.step.isVacant(i) || r.step.Places[i].Taken && t.State != TargetFailed
+	if !v.Served || !isWanted {
+		return
+	}
+
+	if t.lost() {
+		// Older clients do not say which incarnation they continue. So unless its start has ended the lost one, this may be the
+		// same process.
+		old, _ := r.s.instances.get(t.ID)
+		if old.EndedAt != v.History[0].At {
+			*t, r.step.Places[i] = RolloutTarget{ID: v.ID, Name: v.Name, State: TargetPending}, place{}
+			return
+		}
+		t.Why = old.describeEnd()
+	}
+
+	if r.step.Places[i].Taken {
+		r.reopen(i)
+	}
+	r.fill(i, v)
+}
+
+func (r *rolloutRun) fill(i int, v Instance) {
+	t := &r.step.Targets[i]
+	t.Successor, r.step.Places[i].Taken = v.ID, true
+	if t.lost() {
+		t.Why = whyLostReplaced
+	}
+	if t.State == TargetPending {
+		t.State = TargetWaiting
+	}
+	r.lookAtNew(i)
+}
