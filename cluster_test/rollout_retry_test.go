@@ -1,13 +1,18 @@
 package cluster_test
 
 import (
+	"context"
+	"errors"
 	"os"
 	"regexp"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -74,7 +79,8 @@ func TestRollout_DeadProcessIsNotDoneWhileItsLeaseLasts(t *testing.T) {
 func TestRollout_WorkerThatRecyclesItselfAndAJobFailNothing(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	shell := harness.Start(t, harness.Options{Nodes: 1}).Shell()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	shell := c.Shell()
 	shell.Must(t, "quiesce service set web --replicas 1 --min-ready 0s")
 	loop := shell.Start(t, "while :; do quiesce run --service web --name w0 --lame-duck 0s --recycles -- sleep 3 || true; done")
 	t.Cleanup(func() { _ = syscall.Kill(-loop.PID(), syscall.SIGKILL) })
@@ -82,10 +88,64 @@ func TestRollout_WorkerThatRecyclesItselfAndAJobFailNothing(t *testing.T) {
 		return strings.Contains(shell.Must(t, "quiesce service show web -o json"), `"available": 1`)
 	})
 
-	rollout := shell.Start(t, "quiesce rollout new --service web --canary 1 --observe 12s --start --watch")
+	rollout := shell.Start(t, "quiesce rollout new --service web --canary 1 --observe 20s --start --watch")
 	rollout.AwaitOutput(t, "is done")
 	shell.Must(t, "quiesce run --service web --intent remove -- sleep 1")
+	joinWeb(t, c, "job").Close()
 	rollout.Result(t, harness.Patience).Want(t, 0, "has succeeded")
 
 	shell.Run(t, "quiesce run --service web -- sleep 1; quiesce why web").Want(t, 0, "--recycles")
+}
+
+// joinWeb returns an instance of the service web that has registered.
+func joinWeb(t *testing.T, c *harness.Cluster, name string) *client.App {
+	app, err := client.Join("web", client.With(c.Config()), client.Name(name), client.Logger(harness.Logger(t)), client.Signals(nil),
+		client.LameDuck(0), client.Required())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(app.Close)
+	return app
+}
+
+func TestRollout_SuccessNamesAFlushThatFailed(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	shell := c.Shell()
+	shell.Must(t, "quiesce service set web --replicas 1 --min-ready 0s")
+	old := joinWeb(t, c, "w0")
+	old.Flush("metrics", func(context.Context) (int, error) { return 3, errors.New("disk full") })
+	old.Ready()
+
+	rollout := shell.Start(t, "quiesce rollout new --service web --start --watch")
+	old.Run()
+	joinWeb(t, c, "w0").Ready()
+	rollout.Result(t, harness.Patience).Want(t, 0, "has succeeded", "did not stop cleanly", "metrics")
+}
+
+func TestShutdown_TransactionThatTheSDKStillAwaitsCommits(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	pair := services.Own(t)
+	app := joinWeb(t, harness.Start(t, harness.Options{Nodes: 1, MySQL: pair.MySQLDSN}), "w0")
+	db, err := app.OpenDSN("mysql", pair.MySQLDSN, "main")
+	if err != nil {
+		t.Fatal(err)
+	}
+	services.Exec(t, db.DB, "CREATE TABLE late (id INT PRIMARY KEY)")
+	tx, err := db.BeginTx(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	services.Exec(t, tx, "INSERT INTO late VALUES (1)")
+
+	// The phase of transactions has three seconds of its own, and borrows the time that earlier phases have left.
+	committed := make(chan error, 1)
+	time.AfterFunc(10*time.Second, func() { committed <- tx.Commit() })
+	app.Ready()
+	app.Shutdown(t.Context())
+	if err := <-committed; err != nil {
+		t.Errorf("got %v from a commit within the grace period, want nil", err)
+	}
 }

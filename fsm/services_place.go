@@ -121,7 +121,7 @@ func (r *rolloutRun) lookAtNew(i int) {
 		at.Taken, at.VacantAt, at.Optional = false, v.EndedAt, false
 	case !isJudged:
 		at.Taken, at.VacantAt = false, 0
-	case v.removed() && r.hasOtherPlace(i):
+	case v.removed() && r.hasOtherPlace(i) && !r.hasStandIn(i):
 		r.reopen(i)
 		t.State, t.Why = TargetSkipped, whyScaledAway
 	case v.finished(IntentRemove) && !v.Counted:
@@ -135,6 +135,21 @@ func (r *rolloutRun) lookAtNew(i int) {
 func (r *rolloutRun) hasOtherPlace(i int) bool {
 	remains := func(t RolloutTarget) bool { return t.ID != r.step.Targets[i].ID && t.State != TargetSkipped }
 	return slices.ContainsFunc(r.step.Targets, remains)
+}
+
+// hasStandIn reports whether an available new instance has no place. It can take that of a canary that was scaled away, so that no
+// further instance gets the release.
+func (r *rolloutRun) hasStandIn(i int) (found bool) {
+	if i >= r.step.Canary {
+		return false
+	}
+
+	r.s.Members(r.step.Service, func(v Instance) bool {
+		isItsPlace := func(t RolloutTarget) bool { return t.Successor == v.ID || t.Name == v.Name }
+		found = v.started() > r.step.Since && v.Available() && !slices.ContainsFunc(r.step.Targets, isItsPlace)
+		return !found
+	})
+	return found
 }
 
 // vacate frees the place of a new instance that has ended while it was judged. Older clients report a crash as a plain exit, so
@@ -161,7 +176,7 @@ func (r *rolloutRun) reopen(i int) {
 	}
 }
 
-// fillVacancies gives the vacant places to new instances that have been ready. It returns those that are still starting, and have
+// fillVacancies assigns the vacant places to new instances that have been ready. It returns those that are still starting, and have
 // the name of no target.
 func (r *rolloutRun) fillVacancies() (starting []Instance) {
 	placed, placeOf := map[string]bool{}, map[string]int{}
@@ -209,7 +224,7 @@ func (r *rolloutRun) fillVacancies() (starting []Instance) {
 	return starting
 }
 
-// fillByName gives a place to the instance with the target's name, even if one with another name has stood in for it.
+// fillByName assigns a place to the instance with the target's name, even if one with another name has stood in for it.
 func (r *rolloutRun) fillByName(i int, v Instance) {
 	t := &r.step.Targets[i]
 	isWanted := r.step.isVacant(i) || r.step.Places[i].Taken && t.State != TargetFailed

@@ -25,7 +25,7 @@ const restartLevel = 8
 // rollbackWithinMs is how long after a failed rollout its release is taken to be still installed.
 const rollbackWithinMs = 60 * 60 * 1000
 
-// suspicion is what a service remembers of its unsuccessful restarts, until one succeeds. Since and First are values of the
+// suspicion records the unsuccessful restarts of a service, until one succeeds. Since and First are values of the
 // token counter, which also numbers the incarnations.
 type suspicion struct {
 	Rollout uint64 `cbor:"1,keyasint"`           // the last unsuccessful one
@@ -79,17 +79,31 @@ func (r *rolloutRun) beginRestart() {
 		r.addLastEnded(doubt)
 	}
 
-	total := len(r.step.Targets)
-	r.step.Suspects = min(r.step.Suspects, total)
-	r.step.Canary = share(r.p.Rules.Canary, r.p.Rules.CanaryPercent, total)
-	r.step.Wave = share(r.p.Rules.Wave, r.p.Rules.WavePercent, total)
+	r.step.Suspects = min(r.step.Suspects, len(r.step.Targets))
+	r.step.Canary = r.shareOfService(r.p.Rules.Canary, r.p.Rules.CanaryPercent)
+	r.step.Wave = r.shareOfService(r.p.Rules.Wave, r.p.Rules.WavePercent)
 	r.followUpFailure(doubt)
+
+	// If all instances are lost, their replacements are the canaries.
+	r.addLost()
+	r.step.Canary = cmp.Or(r.step.Canary, r.shareOfService(r.p.Rules.Canary, r.p.Rules.CanaryPercent))
 
 	r.p.Stage = StageWaves
 	if r.step.Canary > 0 {
 		r.p.Stage = StageCanary
 	}
-	r.addLost()
+}
+
+// shareOfService returns the size of a canary or a wave. A percentage refers to the instances that have been available together,
+// because the targets can include both a dead process whose lease still lasts and its replacement.
+func (r *rolloutRun) shareOfService(n, percent uint32) int {
+	size := len(r.step.Targets)
+	if percent > 0 {
+		service, _ := r.s.services.get(r.step.Service)
+		record, _ := r.s.records.get(r.step.Service)
+		size = min(size, cmp.Or(int(service.Replicas), record.highest(), size))
+	}
+	return share(n, percent, size)
 }
 
 // inRestartOrder returns the live instances of a service. The suspects of the last attempt come before those of earlier ones, so that
@@ -133,13 +147,19 @@ func (r *rolloutRun) addMissingSuspects(doubt *suspicion, members []Instance) {
 		}
 	}
 
-	// Without a declared size, a scale-up can hide that an instance is missing.
-	if service.Replicas == 0 && r.step.Suspects == 0 {
+	// Without a declared size, a scale-up can hide that instances are missing. The last attempt has counted them exactly,
+	// unless its targets may have included an instance together with its replacement.
+	last, _ := r.s.rollouts.get(doubt.Rollout)
+	mayCountTwice := func(step RolloutStep) bool { return step.Suspects > 0 || step.MayShrink }
+	switch {
+	case service.Replicas > 0:
+	case !slices.ContainsFunc(last.Steps, mayCountTwice):
+		down = doubt.Places
+	case r.step.Suspects == 0:
 		down = max(down, 1)
 	}
 	wanted := min(doubt.Places, r.step.Suspects+down)
 
-	last, _ := r.s.rollouts.get(doubt.Rollout)
 	for _, step := range last.Steps {
 		for _, t := range step.Targets {
 			_, live := r.s.Named(step.Service, t.Name)
@@ -157,7 +177,8 @@ func (r *rolloutRun) addMissingSuspects(doubt *suspicion, members []Instance) {
 func (r *rolloutRun) addLastEnded(doubt *suspicion) {
 	var last Instance
 	r.s.instances.ascend("", func(_ string, v Instance) bool {
-		if v.Service == r.step.Service && v.Incarnation > last.Incarnation {
+		endedLater := cmp.Or(cmp.Compare(v.EndedAt, last.EndedAt), cmp.Compare(v.Incarnation, last.Incarnation)) > 0
+		if v.Service == r.step.Service && endedLater {
 			last = v
 		}
 		return true
@@ -235,7 +256,8 @@ func (s *services) recordOutcome(p Rollout) {
 		for i, at := range step.Places {
 			v, _ := s.instances.get(step.Targets[i].ID)
 			mayBeGone := !at.Taken && (at.Optional || v.signalled() || v.removed())
-			if step.Targets[i].stopped() && !mayBeGone {
+			isFailedNewcomer := step.Targets[i].State == TargetFailed && v.started() > step.Since // it has another target's place
+			if step.Targets[i].stopped() && !mayBeGone && !isFailedNewcomer {
 				doubt.Places++
 			}
 		}
@@ -248,13 +270,16 @@ func (s *services) recordOutcome(p Rollout) {
 				r.Suspicion = doubt
 			case doubt.Places > 0: // a rollout that has stopped nothing leaves the suspects as they were
 				doubt.First = r.Suspicion.First
+				if isFollowUp := doubt.Since == r.Suspicion.Since; isFollowUp {
+					doubt.Places = max(doubt.Places, r.Suspicion.Places) // it may have ended before it reached them all
+				}
 				r.Suspicion = doubt
 			}
 		})
 	}
 }
 
-// recordScaleDown tells the running rollout, or else the next one, that an instance may have ended for good.
+// recordScaleDown records for the running rollout, or else for the next one, that an instance may have ended for good.
 func (s *services) recordScaleDown(v Instance) {
 	if !v.signalled() && !v.removed() {
 		return

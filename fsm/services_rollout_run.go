@@ -222,7 +222,8 @@ func (r *rolloutRun) move() (asked bool) {
 		r.p.ObserveTo = r.s.counters.Now + r.p.Rules.ObserveMs
 		return r.move()
 	case StageObserving:
-		if r.s.counters.Now < r.p.ObserveTo || r.p.JudgesNew && r.p.Rules.ObserveMs > 0 && !r.canariesAlive() {
+		needsSignOfLife := r.p.JudgesNew && r.p.Rules.ObserveMs > 0
+		if r.s.counters.Now < r.p.ObserveTo || needsSignOfLife && !r.canariesAlive() {
 			return false
 		}
 		r.stage(StageWaves)
@@ -260,7 +261,10 @@ func (r *rolloutRun) waves() (asked bool) {
 
 // done reports whether a wave is through. A lost instance does not hold up the waves behind it.
 func (r *rolloutRun) done(from, to int) bool {
-	return !slices.ContainsFunc(r.step.Targets[from:to], func(t RolloutTarget) bool { return !t.State.through() && (!t.lost() || t.State == TargetWaiting) })
+	return !slices.ContainsFunc(r.step.Targets[from:to], func(t RolloutTarget) bool {
+		isSetAside := t.lost() && t.State != TargetWaiting
+		return !t.State.through() && !isSetAside
+	})
 }
 
 func (r *rolloutRun) ask(from, to int) (asked bool) {
@@ -280,7 +284,9 @@ func (r *rolloutRun) askWithinRoom() (asked bool) {
 			continue
 		}
 		v, _ := r.s.instances.get(r.step.Targets[i].ID)
-		if r.awaitsSuspects(i) || v.State == InstanceReady && (!r.s.mayTake(v) || v.Failing == "" && r.s.drains.count(r.step.Service) > 0) {
+		isBehindOthers := v.Failing == "" && r.s.drains.count(r.step.Service) > 0
+		wouldQueue := v.State == InstanceReady && (!r.s.mayTake(v) || isBehindOthers)
+		if r.awaitsSuspects(i) || wouldQueue {
 			return asked
 		}
 		asked = r.askOne(i) || asked

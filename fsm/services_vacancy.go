@@ -19,8 +19,13 @@ func (r *rolloutRun) judgeVacancy(i int, starting []Instance) {
 		waitMs *= 2
 	}
 
+	// The place of a lost suspect stays open even in a complete service. Otherwise a healthy instance would become the canary.
+	isReplacedAlready := isLost && r.isComplete() && i >= r.step.Suspects
+	startedInTime := len(starting) > 0 && starting[0].History[0].At <= at.VacantAt+service.RestartWaitMs
+	nothingStarts := !namesakeStarts && len(starting) == 0
+
 	switch dueAt := at.VacantAt + waitMs; {
-	case isLost && (waitMs == 0 || r.isComplete()):
+	case isReplacedAlready, isLost && waitMs == 0:
 		r.skip(i)
 	case waitMs == 0: // the service has declared that no replacement is awaited
 		t.State, t.Successor, at.VacantAt = TargetDone, "", 0
@@ -28,10 +33,10 @@ func (r *rolloutRun) judgeVacancy(i int, starting []Instance) {
 		if r.p.VacancyDueAt == 0 || dueAt < r.p.VacancyDueAt {
 			r.p.VacancyDueAt = dueAt
 		}
-	case mayStayVacant && (len(starting) == 0 || starting[0].History[0].At > at.VacantAt+service.RestartWaitMs):
+	case mayStayVacant && !startedInTime:
 		r.skip(i)
 	case t.State == TargetPending: // giveUpLost fails it when all others are through
-	case isLost && !namesakeStarts && len(starting) == 0:
+	case isLost && nothingStarts:
 		t.State = TargetFailed
 		r.p.Failure = sayUnreached([]string{service.Name + "/" + t.Name})
 	default:
@@ -59,7 +64,8 @@ func (r *rolloutRun) mayBeScaledAway(i int, service Service, starting int) bool 
 		old, known := r.s.instances.get(t.ID)
 		isOpen := r.step.isVacant(other) || vacancy.Optional && t.State == TargetWaiting
 		isLater := isOpen && r.step.Places[other].VacantAt > vacancy.VacantAt
-		if isLater || known && old.State.Live() && !old.Served {
+		wasNeverReady := known && old.State.Live() && !old.Served
+		if isLater || wasNeverReady {
 			missing--
 		}
 	}

@@ -94,11 +94,14 @@ func (c claim) beats(other claim) bool {
 
 // doom returns why the transaction on a connection of an instance must be killed, or "".
 func doom(v fsm.Instance, source string, id, now uint64) string {
-	isCutOff := func(c fsm.Connections) bool { return c.Source == source && slices.Contains(c.IDs, id) }
+	// An older SDK does not report which connections it has cut off, so any of them may be.
+	hasConnection := func(c fsm.Connections) bool { return c.Source == source && slices.Contains(c.IDs, id) }
+	mayBeCutOff := len(v.CutOff) == 0 || slices.ContainsFunc(v.CutOff, hasConnection)
+
 	switch {
 	case v.State == fsm.InstanceLost || v.State == fsm.InstanceForced:
 		return fmt.Sprintf("its instance %s is %s", v.Name, v.State)
-	case v.TransactionsOverdue(now) && (len(v.CutOff) == 0 || slices.ContainsFunc(v.CutOff, isCutOff)):
+	case v.TransactionsOverdue(now) && mayBeCutOff:
 		return fmt.Sprintf("its instance %s drains and is past the deadline of its transactions", v.Name)
 	}
 	return ""
