@@ -136,6 +136,9 @@ type Mapping struct {
 
 	Claim Claim `cbor:"43,keyasint,omitzero" json:",omitzero"`
 
+	// Inactive names the templates and joined tables of an adopted cache that a migration has made unusable. Unlike Changed, it stops nothing.
+	Inactive string `cbor:"44,keyasint,omitempty" json:",omitempty"`
+
 	Removal *Removal `cbor:"50,keyasint,omitempty" json:",omitempty"` // it changes without a change of Index
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
@@ -259,6 +262,9 @@ type ObserveTable struct {
 
 	// Claim replaces that of the mapping; nil leaves it unchanged.
 	Claim *Claim `cbor:"28,keyasint,omitempty" json:",omitempty"`
+
+	Inactive  string `cbor:"29,keyasint,omitempty" json:",omitempty"` // see Mapping; it goes with Columns
+	KeepsRows bool   `cbor:"30,keyasint,omitempty" json:",omitempty"` // see Need
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -266,7 +272,8 @@ func (ObserveTable) kind() Kind { return kindObserveTable }
 func (c ObserveTable) apply(s *cachesync) Result {
 	m, known := s.mappings.get(c.Mapping)
 	switch {
-	case len(c.Columns) > SpecBytesMax || len(c.Changed) > ErrorBytesMax || len(c.Need) > ErrorBytesMax || len(c.Miss) > ErrorBytesMax || len(c.Origin) > ErrorBytesMax:
+	case len(c.Columns) > SpecBytesMax || len(c.Changed) > ErrorBytesMax || len(c.Need) > ErrorBytesMax || len(c.Miss) > ErrorBytesMax || len(c.Origin) > ErrorBytesMax ||
+		len(c.Inactive) > ErrorBytesMax:
 		return refuse(CodeInvalid, "columns, change or cause out of bounds")
 	case c.Misfits != nil && !misfitsInBounds(*c.Misfits):
 		return refuse(CodeInvalid, "misfits out of bounds")
@@ -278,6 +285,8 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	if columns := c.Columns; c.Index != 0 {
 		if len(columns) == 0 {
 			columns = m.Columns
+		} else if !bytes.Equal(columns, m.Columns) {
+			m.Inactive = c.Inactive
 		}
 		if !bytes.Equal(columns, m.Columns) || c.Changed != m.Changed {
 			m.Columns, m.Changed, m.Index = columns, c.Changed, s.nextRevision()
@@ -285,7 +294,7 @@ func (c ObserveTable) apply(s *cachesync) Result {
 		}
 	}
 	if c.Misfits != nil && !slices.Equal(*c.Misfits, m.Misfits) {
-		m = s.judgeShards(m, *c.Misfits)
+		s.withRowsKept(c.Mapping, c.KeepsRows, func() { m = s.judgeShards(m, *c.Misfits) })
 	}
 	if c.Origin != "" {
 		m.Origin = c.Origin
@@ -313,7 +322,7 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	if c.OnlyWrong {
 		s.needComparison(c.Mapping, c.Need)
 	} else {
-		s.need(c.Mapping, c.Need, c.Overflow)
+		s.withRowsKept(c.Mapping, c.KeepsRows, func() { s.need(c.Mapping, c.Need, c.Overflow) })
 	}
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }
@@ -342,7 +351,7 @@ func (c DeleteMapping) apply(s *State) Result {
 		return refuse(CodeMappingInUse, "the mapping has pending events")
 	case s.reservedOf[c.Name] > 0:
 		return refuse(CodeMappingInUse, "the mapping has prepared events")
-	case unfinished && !c.Force:
+	case unfinished && !c.Force && !running.Recheck:
 		return refuse(CodeMappingInUse, "the mapping has an unfinished reconciliation: cancel it first")
 	case unfinished:
 		s.endReconciliation(running.ID, ReconciliationCancelled, "its mapping was deleted")

@@ -108,6 +108,7 @@ func (c PutCache) apply(s *cachesync) Result {
 			need.Cause, need.FillOptions.RowsOnly = old.Cause, false
 			need.Routine = need.Routine && old.Routine || old.Dropped
 			need.Dropped = old.Dropped
+			need.KeepsRows = old.KeepsRows && c.Options.RowsOnly
 		}
 		s.needs.set(need.Mapping, need)
 	}

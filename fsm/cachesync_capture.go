@@ -17,9 +17,11 @@ type CapturedTable struct {
 	Captured string `cbor:"3,keyasint,omitempty"` // see Mapping; empty: unchanged
 	Need     string `cbor:"4,keyasint,omitempty"` // why the log does not say which rows have changed
 
-	Routine bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Need
-	Dropped bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // likewise
-	Surplus bool `cbor:"7,keyasint,omitempty" json:",omitempty"` // likewise
+	// The type Need explains these fields.
+	Routine   bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
+	Dropped   bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
+	Surplus   bool `cbor:"7,keyasint,omitempty" json:",omitempty"`
+	KeepsRows bool `cbor:"8,keyasint,omitempty" json:",omitempty"`
 }
 
 // CaptureChanges logs a part of a source's binary log: its events, what it means for whole mappings, and the position
@@ -43,7 +45,8 @@ func (CaptureChanges) kind() Kind { return kindCaptureChanges }
 func (c CaptureChanges) level() int {
 	level := max(levelIf(len(c.Parents) > 0, fanOutLevel), levelIf(len(c.Removed) > 0, repeatBatchLevel), levelIf(c.LongKeys, longKeyLevel))
 	for _, t := range c.Tables {
-		level = max(level, levelIf(t.Routine, 3), levelIf(t.Dropped, memoryLevel), levelIf(t.Surplus, backlogLevel))
+		level = max(level, levelIf(t.Routine, 3), levelIf(t.Dropped, memoryLevel), levelIf(t.Surplus, backlogLevel),
+			levelIf(t.KeepsRows, recoveryLevel))
 	}
 	return level
 }
@@ -53,7 +56,8 @@ func (c CaptureChanges) reduced(level int) Command {
 	for i := range c.Tables {
 		c.Tables[i].Routine = c.Tables[i].Routine && level >= 3
 		c.Tables[i].Dropped = c.Tables[i].Dropped && level >= memoryLevel
-		c.Tables[i].Surplus = false
+		c.Tables[i].Surplus = c.Tables[i].Surplus && level >= backlogLevel
+		c.Tables[i].KeepsRows = false
 	}
 	return c
 }
@@ -98,11 +102,13 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 		if m, _ := s.mappings.get(t.Mapping); t.Captured != "" && t.Captured != m.CapturedAt(c.Read.Source) {
 			s.setCaptured(m, c.Read.Source, t.Captured)
 		}
-		if t.Surplus {
-			s.needForSurplus(t.Mapping, t.Need)
-		} else {
-			s.need(t.Mapping, t.Need, t.Routine)
-		}
+		s.withRowsKept(t.Mapping, t.KeepsRows, func() {
+			if t.Surplus {
+				s.needForSurplus(t.Mapping, t.Need)
+			} else {
+				s.need(t.Mapping, t.Need, t.Routine)
+			}
+		})
 		if t.Dropped {
 			s.noteDropped(t.Mapping)
 		}

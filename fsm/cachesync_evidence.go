@@ -88,13 +88,17 @@ func (c PutMapping) level() int {
 
 func (c ObserveTable) level() int {
 	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, 3),
-		levelIf(c.Misfits != nil, shardLevel), levelIf(c.ResidueGone || c.OnlyWrong || c.Claim != nil, memoryLevel))
+		levelIf(c.Misfits != nil, shardLevel), levelIf(c.ResidueGone || c.OnlyWrong || c.Claim != nil, memoryLevel),
+		levelIf(c.KeepsRows || c.Inactive != "", recoveryLevel))
 }
 
 func (c ObserveTable) reduced(level int) Command {
-	c.ResidueGone = false
-	c.OnlyWrong = false
-	c.Claim = nil
+	c.KeepsRows = false
+	if level < memoryLevel {
+		c.ResidueGone = false
+		c.OnlyWrong = false
+		c.Claim = nil
+	}
 	if level < shardLevel {
 		c.Misfits = nil
 	}
@@ -123,6 +127,9 @@ func (s *cachesync) keepComparison(id uint64, blind bool) {
 	p, _ := s.reconciliations.get(id)
 	m, _ := s.mappings.get(p.Mapping)
 	if p.State != ReconciliationDone || !p.whole() || p.Revision != m.Revision {
+		return
+	}
+	if p.Recheck && (blind || !p.foundNothing()) {
 		return
 	}
 

@@ -53,6 +53,26 @@ type Need struct {
 
 	// Surplus means that no change was missed. The values may only have a column that their table no longer has.
 	Surplus bool `cbor:"14,keyasint,omitempty" json:",omitempty"`
+
+	// KeepsRows means that values may have changed, but that no cause has removed a row or given it other keys.
+	KeepsRows bool `cbor:"15,keyasint,omitempty" json:",omitempty"`
+}
+
+// LostNoRow reports whether the causes of the need cannot have left a key without its row.
+func (n Need) LostNoRow() bool {
+	return n.KeepsRows || n.Surplus || n.OnlyNewShards || n.FillOptions.RowsOnly
+}
+
+// withRowsKept adds a cause to the need of a mapping. The need has KeepsRows only if that is true of this cause and of all earlier ones.
+func (s *cachesync) withRowsKept(mapping string, keepsRows bool, addCause func()) {
+	old, wasNeeded := s.needs.get(mapping)
+	addCause()
+
+	next, isNeeded := s.needs.get(mapping)
+	if keepsRows && isNeeded && (!wasNeeded || old.LostNoRow()) {
+		next.KeepsRows = true
+		s.needs.set(mapping, next)
+	}
 }
 
 // withFillOf returns a need for a new cause that keeps the request for a fill, if the former need had one.
@@ -123,8 +143,9 @@ func (s *cachesync) need(mapping, cause string, routine bool) {
 	case !covered:
 		next.Index = s.nextRevision()
 		s.needs.set(mapping, next)
-	case m.Matched || m.Adopted || cause == CauseRepeatsFull: // no earlier release has any of these
+	case m.Matched || m.Adopted || cause == CauseRepeatsFull || old.KeepsRows: // no earlier release has any of these
 		old.Latest = s.counters.Now
+		old.KeepsRows = false
 		s.needs.set(mapping, old)
 	}
 }

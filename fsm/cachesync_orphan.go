@@ -20,7 +20,7 @@ func (c CheckpointKeys) reduced(int) Command {
 func (p Reconciliation) AllOrphans() uint64 { return p.Keys.Orphan + p.Decided.Deleted }
 
 // keepOrphans ends a reconciliation that awaits approval for orphans, as if those were another program's keys.
-func (s *cachesync) keepOrphans(p Reconciliation, wallMs uint64) Result {
+func (s *cachesync) keepOrphans(p Reconciliation, answer ApproveReconciliation) Result {
 	if p.ApprovalFor != ApproveOrphans {
 		return refuse(CodeNoApprovalNeeded, "the reconciliation asks for more repairs, and not about keys without a row")
 	}
@@ -30,11 +30,15 @@ func (s *cachesync) keepOrphans(p Reconciliation, wallMs uint64) Result {
 
 	waiting := p.Keys.Orphan - min(p.Keys.Orphan, p.Keys.Removed)
 	p.Keys.Orphan -= waiting
-	p.Keys.Foreign += waiting
-	p.Decided.Kept += waiting
+	if !answer.Gone {
+		p.Keys.Foreign += waiting
+		p.Decided.Kept += waiting
+	}
 	p.State = ReconciliationRunning
 	s.reconciliations.set(p.ID, p)
 
-	s.audit(AuditEntry{WallMs: wallMs, Action: "reconciliation.keep", Subject: p.Mapping})
+	if !answer.Gone {
+		s.audit(AuditEntry{WallMs: answer.WallMs, Action: "reconciliation.keep", Subject: p.Mapping})
+	}
 	return FinishReconciliation{ID: p.ID, Keep: true}.apply(s)
 }

@@ -106,6 +106,7 @@ type Reconciliation struct {
 	Unchecked     Unchecked       `cbor:"36,keyasint,omitempty" json:",omitzero"`
 	Shards        string          `cbor:"37,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
 	Decided       OrphanCounts    `cbor:"38,keyasint,omitempty" json:",omitzero"`
+	Recheck       bool            `cbor:"39,keyasint,omitempty" json:",omitempty"` // see StartReconciliation
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }

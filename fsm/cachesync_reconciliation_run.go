@@ -17,9 +17,14 @@ type StartReconciliation struct {
 
 	// Early means that readers may still store old rows, so the need outlasts this reconciliation.
 	Early bool `cbor:"40,keyasint,omitempty" json:",omitempty"`
+
+	// Recheck means that the leader only looks whether a finding still holds. See cachesync_recheck.go.
+	Recheck bool `cbor:"41,keyasint,omitempty" json:",omitempty"`
 }
 
-func (c StartReconciliation) level() int { return levelIf(c.Early, 3) }
+func (c StartReconciliation) level() int {
+	return max(levelIf(c.Early, 3), levelIf(c.Recheck, recoveryLevel))
+}
 
 func (c StartReconciliation) reduced(int) Command {
 	c.Early = false
@@ -49,6 +54,7 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 		return refuse(CodeReconciliationNotFound, "the mapping does not need reconciliation")
 	}
 	last, unfinished := s.Unfinished(c.Mapping)
+	unfinished = unfinished && !last.Recheck
 	// An earlier reconciliation for the same need that still awaits approval is obsolete: this one compares everything
 	// again, and asks again.
 	replaces := c.Need && unfinished && last.Cause != "" && last.State == ReconciliationAwaitingApproval && last.ID != need.Reconciliation
@@ -64,6 +70,7 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 	if !roomInHistory(s.kernel, s.reconciliations, ReconciliationsMax, func(old Reconciliation) bool { return old.State.ended() }) {
 		return refuseShare(quotaReconciliations)
 	}
+	s.dropRechecks(c.Mapping)
 	if replaces {
 		s.endReconciliation(last.ID, ReconciliationCancelled, "the mapping needs reconciliation again")
 	}
@@ -75,7 +82,7 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 		s.reconciliations.delete(oldest)
 	}
 	p := Reconciliation{ID: s.nextToken(), Mapping: c.Mapping, Revision: m.Revision, ReconciliationOptions: options, State: ReconciliationRunning, StartedAt: s.counters.Now, Slot: c.Slot,
-		Index: s.nextRevision(), Creator: s.creator()}
+		Index: s.nextRevision(), Creator: s.creator(), Recheck: c.Recheck}
 	if c.Need {
 		p.Cause, p.Routine = need.Cause, need.Routine
 		p.Shards = need.Shards
@@ -342,25 +349,38 @@ type ApproveReconciliation struct {
 
 	// Keep answers that the orphan keys are no cache. They stay, and the reconciliation is done.
 	Keep bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
+
+	// Gone goes with Keep. It is the leader's own answer: each of the keys has expired, was deleted, or has got a row.
+	Gone bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
+
+	// MayBeLate accepts the approval of a reconciliation that the leader approves by itself, whatever its state is.
+	MayBeLate bool `cbor:"7,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ApproveReconciliation) kind() Kind { return kindApproveReconciliation }
 
 func (c ApproveReconciliation) level() int {
-	return max(levelIf(c.Queue, 3), levelIf(c.Keep, orphanLevel))
+	return max(levelIf(c.Queue, 3), levelIf(c.Keep, orphanLevel), levelIf(c.Gone || c.MayBeLate, recoveryLevel))
 }
 
-func (c ApproveReconciliation) reduced(int) Command { c.Queue = false; return c }
+func (c ApproveReconciliation) reduced(level int) Command {
+	c.Queue = c.Queue && level >= 3
+	c.Gone = false
+	c.MayBeLate = false
+	return c
+}
 
 func (c ApproveReconciliation) apply(s *cachesync) Result {
 	p, ok := s.reconciliations.get(c.ID)
 	switch {
 	case !ok:
 		return refuse(CodeReconciliationNotFound, "no such reconciliation")
+	case c.MayBeLate && p.Routine && (p.State == ReconciliationRunning || p.State == ReconciliationDone):
+		return Result{Reconciliation: &ReconciliationResult{ID: p.ID, State: p.State}}
 	case p.State != ReconciliationAwaitingApproval:
 		return refuse(CodeNoApprovalNeeded, "the reconciliation does not await approval")
 	case c.Keep:
-		return s.keepOrphans(p, c.WallMs)
+		return s.keepOrphans(p, c)
 	case c.Limit > TokenMax:
 		return refuse(CodeInvalid, "limit out of bounds")
 	case s.runsShare(p.Creator):

@@ -98,6 +98,8 @@ type ShardChange struct {
 
 	Need    string `cbor:"3,keyasint,omitempty"` // why the binary log does not say which of its rows have changed
 	Routine bool   `cbor:"4,keyasint,omitempty"` // see Need
+
+	KeepsRows bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Need
 }
 
 // ObserveShards logs changes of a mapping's shards. The reader of a binary log proposes it before the events of a new shard, so
@@ -115,12 +117,22 @@ func (ObserveShards) kind() Kind { return kindObserveShards }
 
 func (c ObserveShards) level() int {
 	isLater := func(change ShardChange) bool { return change.Shard.New || change.Shard.Spelling != "" }
+	if slices.ContainsFunc(c.Changes, func(change ShardChange) bool { return change.KeepsRows }) {
+		return recoveryLevel
+	}
 	return levelIf(len(c.Spelled) > 0 || slices.ContainsFunc(c.Changes, isLater), memoryLevel)
 }
 
-func (c ObserveShards) reduced(int) Command {
-	c.Spelled = nil
+func (c ObserveShards) reduced(level int) Command {
 	c.Changes = slices.Clone(c.Changes)
+	for i := range c.Changes {
+		c.Changes[i].KeepsRows = false
+	}
+	if level >= memoryLevel {
+		return c
+	}
+
+	c.Spelled = nil
 	for i := range c.Changes {
 		c.Changes[i].Shard.New = false
 		c.Changes[i].Shard.Spelling = ""
@@ -186,7 +198,7 @@ func (s *cachesync) changeShard(m *Mapping, change ShardChange) {
 		m.ShardCount++
 	}
 	isNew := !existed && !change.Gone
-	s.needShard(m.Name, change.Shard, change.Need, change.Routine || isNew, isNew)
+	s.withRowsKept(m.Name, change.KeepsRows, func() { s.needShard(m.Name, change.Shard, change.Need, change.Routine || isNew, isNew) })
 
 	wasLeftOut := existed && m.WhyMisfit(old) != ""
 	if wasLeftOut && !change.Gone && change.Need == "" && m.WhyMisfit(change.Shard) == "" {

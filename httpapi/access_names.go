@@ -51,7 +51,8 @@ var levels = map[string]access.Level{
 	api.OpStartReconciliation: access.Operate, api.OpPauseReconciliation: access.Operate, api.OpResumeReconciliation: access.Operate,
 	api.OpCancelReconciliation: access.Operate, api.OpApproveReconciliation: access.Operate,
 	"reconciliations.get": access.Read, "reconciliations.list": access.Read, "reconciliations.differences": access.Operate,
-	api.OpPutSchedule: access.Operate, api.OpDeleteSchedule: access.Operate, "schedules.get": access.Read, "schedules.list": access.Read,
+	"reconciliations.orphans": access.Operate,
+	api.OpPutSchedule:         access.Operate, api.OpDeleteSchedule: access.Operate, "schedules.get": access.Read, "schedules.list": access.Read,
 }
 
 // need is a required level for some names.

@@ -170,7 +170,8 @@ func (s *Server) approvalOf(id uint64, answer api.ApproveReconciliation) (fsm.Co
 		waiting := asking.Keys.Orphan - asking.Keys.Removed
 		answer.Limit = min(cmp.Or(answer.Limit, waiting), fsm.TokenMax-1)
 	}
-	return fsm.ApproveReconciliation{ID: id, Limit: answer.Limit, Keep: answer.Keep, WallMs: wallMs(), Queue: true}, nil
+	return fsm.ApproveReconciliation{ID: id, Limit: answer.Limit, Keep: answer.Keep, WallMs: wallMs(), Queue: true,
+		MayBeLate: asking.Routine && !isAdopted && !answer.Keep}, nil
 }
 
 type reconciliationListing struct {
@@ -253,6 +254,9 @@ func reconciliationOf(v view, x fsm.Reconciliation, under map[uint64]Reconciliat
 			Removed: k.Removed + x.Decided.Deleted, Kept: x.Decided.Kept}
 	}
 	out.Cause, out.Failure = x.Cause, x.FailureCode()
+	if x.Recheck {
+		out.Cause = "the leader checks whether an earlier finding still holds"
+	}
 	if x.Slot != 0 {
 		out.Slot = time.UnixMilli(int64(x.Slot)).UTC().Format(time.RFC3339)
 	}

@@ -66,6 +66,14 @@ func (s *Server) removeCache(ctx context.Context, query *removalQuery) (*answer[
 		return nil, err
 	}
 
+	// Earlier releases have accepted any body and ignored it. Refusing it would break their callers, and obeying it would delete keys.
+	if body := strings.TrimSpace(string(rawBody(x.gin))); body != "" && body != "{}" {
+		out.Body.Warning = "the body was ignored, because the options are query parameters, as in ?keys=true"
+		if !query.Keys {
+			out.Body.Warning += "; the keys stay in Redis, and quiesce cleanup new can delete them"
+		}
+	}
+
 	out.Index = result.Index
 	if result.Cleanup == nil {
 		out.Body.Removed = true

@@ -153,6 +153,10 @@ func (f *fake) Nudge(source string) bool { return source == "shop" }
 
 func (f *fake) Progress() []ReconciliationProgress { return *f.progress.Load() }
 
+func (f *fake) Orphans(context.Context, fsm.Reconciliation, fsm.KeyCursor) ([]api.Orphan, fsm.KeyCursor, error) {
+	return []api.Orphan{{Key: "order:900", Content: "JSON", TTLMs: 60_000}}, fsm.KeyCursor{}, nil
+}
+
 func (f *fake) Agreement() []Agreement {
 	return []Agreement{{Mapping: "orders", Within: 10 * time.Second, Looked: 40, Agreed: 39}}
 }

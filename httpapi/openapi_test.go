@@ -46,7 +46,7 @@ var contract = []string{
 	"GET /v1/outbox/prepared", "POST /v1/outbox/pause", "POST /v1/outbox/resume", "POST /v1/outbox/nudge", "POST /v1/outbox/dead/replay",
 	"POST /v1/outbox/dead/discard", "POST /v1/keys/check", "GET /v1/keys/timeline",
 	"POST /v1/reconciliations", "GET /v1/reconciliations", "GET /v1/reconciliations/{id}", "GET /v1/reconciliations/{id}/differences", "POST /v1/reconciliations/{id}/cancel",
-	"POST /v1/reconciliations/{id}/pause", "POST /v1/reconciliations/{id}/resume", "POST /v1/reconciliations/{id}/approve",
+	"POST /v1/reconciliations/{id}/pause", "POST /v1/reconciliations/{id}/resume", "POST /v1/reconciliations/{id}/approve", "GET /v1/reconciliations/{id}/orphans",
 	"PUT /v1/mappings/{name}/schedule", "GET /v1/mappings/{name}/schedule", "DELETE /v1/mappings/{name}/schedule", "GET /v1/schedules",
 }
 

@@ -156,6 +156,7 @@ func (s *Server) routes() {
 	endpoint(post, "/v1/reconciliations/{id}/approve", s.approveReconciliation())
 	item(s, "/v1/reconciliations/{id}", "reconciliations.get", s.findReconciliation)
 	item(s, "/v1/reconciliations/{id}/differences", "reconciliations.differences", findDifferences)
+	look(s, "/v1/reconciliations/{id}/orphans", "reconciliations.orphans", s.listOrphans)
 	collection(s, "/v1/reconciliations", "reconciliations.list", "reconciliations", s.listReconciliations)
 
 	endpoint(put, "/v1/mappings/{name}/schedule", s.putSchedule())

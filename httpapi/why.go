@@ -125,7 +125,7 @@ func (s *Server) whyCache(ctx context.Context, name string) (api.Why, error) {
 	var open []api.Reconciliation
 	under := s.reconciliationsUnder()
 	s.view(func(v view) {
-		if x, ok := v.Unfinished(name); ok {
+		if x, ok := v.Unfinished(name); ok && !x.Recheck {
 			open = append(open, reconciliationOf(v, x, under))
 		}
 	})

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"hash/maphash"
 	"slices"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
-	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // Sweeper is a [Target] whose keys can be scanned. [rediscache.Target] implements it.
@@ -43,6 +41,7 @@ type keyPhase struct {
 	missLogged bool   // see noteLeftOrphans
 	ownOrphans uint64 // that have values like those that Quiesce writes
 	deletions
+	question question
 }
 
 // compareKeys scans the keys from the last checkpoint to the end. If removing orphan keys needs an approval, it asks
@@ -216,32 +215,9 @@ func (k *keyPhase) restart() {
 	k.logger.Info("the target restarted; its keys are scanned again")
 	clear(k.known)
 	k.ownOrphans = 0
+	k.question = question{}
 	k.suspects.Clear()
 	k.window = keyWindow{anew: true}
-}
-
-// conclude asks for approval if the reconciliation found more keys than it may remove.
-func (k *keyPhase) conclude(ctx context.Context) error {
-	c := k.logged.Keys
-	mayRemove := k.declared.OwnsPrefix || k.isAdopted()
-	onlyReports := k.logged.Mode == fsm.ReconciliationDryRun || !mayRemove
-	if onlyReports || c.Orphan <= c.Removed {
-		return nil
-	}
-	if k.needsNoPerson() {
-		return k.approveItself(ctx)
-	}
-	reason := fmt.Sprintf("%s without a row turned up among %d; nothing is removed without an approval", text.Count(c.Orphan, "key"), c.Matched)
-	if k.logged.Removals > 0 {
-		reason = fmt.Sprintf("%s without a row turned up, and the removal of %d was approved", text.Count(c.Orphan, "key"), c.Removed)
-	}
-	if k.isAdopted() {
-		reason = k.question()
-	}
-	if _, err := k.propose(ctx, fsm.AskForApproval{ID: k.logged.ID, ApprovalFor: fsm.ApproveOrphans, Reason: reason}); err != nil {
-		return err
-	}
-	return errEnded
 }
 
 // mine reports whether a key has the prefix of the mapping's keys.
@@ -309,7 +285,13 @@ func (k *keyPhase) count(part *keyPart, s *compare.Suspect, outcome compare.Outc
 		if written {
 			k.ownOrphans++
 		}
-		part.found = append(part.found, extraKey{ref: s.Ref, sample: k.exampleKey(s, seen), written: written})
+		found := extraKey{ref: s.Ref, written: written}
+		if k.mayAsk() && k.logged.Removals == 0 {
+			k.askAbout(s, seen)
+		} else {
+			found.sample = k.exampleKey(s, seen)
+		}
+		part.found = append(part.found, found)
 	case seen.Foreign:
 		part.counts.Foreign++
 	}
@@ -321,7 +303,11 @@ func (k *keyPhase) exampleKey(s *compare.Suspect, seen *compare.Reading) *fsm.Di
 		return nil
 	}
 	k.samples++
-	return &fsm.Difference{PK: s.Ref.PK, Key: s.Key, Class: spot.ClassOrphan, Actual: k.mapping.ShowActual(seen.Held(), fsm.SampleBytesMax)}
+	return new(k.sampleOf(s, seen))
+}
+
+func (k *keyPhase) sampleOf(s *compare.Suspect, seen *compare.Reading) fsm.Difference {
+	return fsm.Difference{PK: s.Ref.PK, Key: s.Key, Class: spot.ClassOrphan, Actual: k.mapping.ShowActual(seen.Held(), fsm.SampleBytesMax)}
 }
 
 // compareTuples approximates the order of the table: shorter numbers are smaller, and other texts are compared by their

@@ -10,7 +10,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
-	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -26,25 +25,33 @@ type deletions struct {
 
 	approved uint64   // further keys whose deletion a person has approved
 	due      []string // to be deleted before the next checkpoint
-	waiting  orphan.Group
 }
 
 func (p *reconciliation) isAdopted() bool { return p.declared.Mode == mapping.Invalidate }
 
 // rowSamplesMax returns how many examples the rows may have. An approval needs examples of the keys without a row.
 func (p *reconciliation) rowSamplesMax() int {
-	if p.isAdopted() && p.logged.Orphans {
+	if p.logged.Orphans && (p.isAdopted() || p.mayAsk()) {
 		return fsm.SamplesMax / 2
 	}
 	return fsm.SamplesMax
 }
 
+// seekOrphans prepares the comparer for keys without a row. Only an adopted cache has occasions.
+func (p *reconciliation) seekOrphans() {
+	occasion := orphan.Routine
+	if p.isAdopted() {
+		p.log.View(func(s *fsm.State) { occasion = health.OccasionOf(s, p.logged) })
+	}
+	p.comparer.SetOccasion(occasion)
+}
+
 func (k *keyPhase) beginDeletions(parts Parts) {
+	k.seekOrphans()
 	if !k.isAdopted() {
 		return
 	}
 	k.deletions = deletions{holds: parts.Holds, deleted: parts.Deleted}
-	k.log.View(func(s *fsm.State) { k.comparer.SetOccasion(health.OccasionOf(s, k.logged)) })
 
 	// A leader of an earlier release approves any number by itself, which is no person's approval.
 	if k.logged.Removals < fsm.TokenMax {
@@ -71,9 +78,12 @@ func (k *keyPhase) countAdopted(part *keyPart, s *compare.Suspect, seen *compare
 		part.counts.Removed++
 		k.due = append(k.due, s.Key)
 
+	case repairs:
+		part.counts.Orphan++
+		k.askAbout(s, seen)
+
 	default:
 		part.counts.Orphan++
-		k.waiting.Add(s.Key)
 		k.addExample(part, s, seen)
 	}
 }
@@ -128,22 +138,4 @@ func (k *keyPhase) mayDelete() error {
 		}
 	})
 	return err
-}
-
-// question returns what a person is asked about the keys that wait.
-func (k *keyPhase) question() string {
-	waiting := k.waiting
-	foundByFormerLeader := waiting.Keys == 0
-	for _, sample := range k.logged.Samples {
-		if foundByFormerLeader && sample.Class == spot.ClassOrphan {
-			waiting.Add(sample.Key)
-		}
-	}
-	waiting.Keys = k.logged.Keys.Orphan - k.logged.Keys.Removed
-
-	const doubt = " may be stale, or may be data that exists only in Redis"
-	for len(waiting.String()+doubt) > fsm.ErrorBytesMax {
-		waiting.Examples = waiting.Examples[:len(waiting.Examples)-1]
-	}
-	return waiting.String() + doubt
 }

@@ -60,15 +60,16 @@ type reconciliation struct {
 	sparse   bool   // it reads only the rows that have keys: see cachedRows
 	blind    bool   // it could not look for keys without a row
 
-	suspectsAll bool // see the function
+	suspectsAll bool     // see the function
+	asked       []string // all keys whose deletion awaits approval; nil if they are not all known
 
 	renewsExpiry bool // see needsExpiry
 	relapses     *compare.Relapses
 }
 
 // runReconciliation runs one reconciliation until it has ended or ctx has. It returns no errors: it waits until they
-// have passed, or they become the reconciliation's reason.
-func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation) {
+// have passed, or they become the reconciliation's reason. It returns the keys about which it has asked, if it knows them.
+func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation) (asked []string) {
 	shown, done := t.track(record)
 	defer done()
 	logger := t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping)
@@ -82,10 +83,12 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 		if !errors.Is(err, errMoved) || p.pause(ctx, laneJudge, attempt, err) != nil {
 			if over := t.record(record.ID); over.FinishedAt > 0 {
 				logger.Info("reconciliation ended", "state", over.State, "reason", over.Reason, "rows", over.Counts.Rows, "differences", over.Counts.Differences())
+			} else if over.State == fsm.ReconciliationAwaitingApproval {
+				logger.Info("reconciliation is waiting for approval", "approval_for", over.ApprovalFor)
 			} else {
 				logger.Info("reconciliation interrupted", "reason", err, "cursor", p.logged.Cursor)
 			}
-			return
+			return p.asked
 		}
 		record = t.record(record.ID)
 	}

@@ -113,7 +113,8 @@ func (t *Task) Run(ctx context.Context) error {
 	wake, stop := t.Log.Watch("reconciliations", "")
 	defer stop()
 	group, ctx := errgroup.WithContext(ctx)
-	s := &supervisor{task: t, group: group, ended: make(chan uint64), active: map[uint64]context.CancelFunc{}, windows: windows{}}
+	s := &supervisor{task: t, group: group, ended: make(chan ending), active: map[uint64]context.CancelFunc{},
+		asking: map[uint64]context.CancelFunc{}, windows: windows{}}
 	group.Go(func() error { return s.run(ctx, wake) })
 	group.Go(func() error { return newScheduler(t).run(ctx) })
 	group.Go(func() error { return t.watchAgreement(ctx, time.Second) })
@@ -125,14 +126,25 @@ func (t *Task) Run(ctx context.Context) error {
 type supervisor struct {
 	task    *Task
 	group   *errgroup.Group
-	ended   chan uint64
+	ended   chan ending
+	asking  map[uint64]context.CancelFunc // the reconciliations that await keys without a row, by the Index of their question
 	active  map[uint64]context.CancelFunc
 	windows windows
 }
 
+// ending is the result of the goroutine of a running reconciliation.
+type ending struct {
+	id    uint64
+	asked []string
+}
+
 func (s *supervisor) run(ctx context.Context, wake <-chan struct{}) error {
 	defer s.task.stand(nil)
+	var last ending
 	for {
+		s.followQuestions(ctx, last)
+		last = ending{}
+
 		var look <-chan time.Time
 		timer := time.NewTimer(windowEvery)
 		if s.adjust(ctx) {
@@ -144,9 +156,9 @@ func (s *supervisor) run(ctx context.Context, wake <-chan struct{}) error {
 			return nil
 		case <-wake:
 		case <-look:
-		case id := <-s.ended:
-			s.active[id]()
-			delete(s.active, id)
+		case last = <-s.ended:
+			s.active[last.id]()
+			delete(s.active, last.id)
 		}
 		timer.Stop()
 	}
@@ -193,6 +205,43 @@ func (s *supervisor) adjust(ctx context.Context) (timed bool) {
 	return timed || len(open) > s.task.config.ReconciliationsMax
 }
 
+// followQuestions keeps one goroutine for each reconciliation that asks about keys without a row. It does not count for the limit.
+func (s *supervisor) followQuestions(ctx context.Context, last ending) {
+	open := map[uint64]fsm.Reconciliation{}
+	s.task.Log.View(func(state *fsm.State) {
+		state.Reconciliations(0, func(p fsm.Reconciliation) bool {
+			if asksAboutOrphans(p) && s.active[p.ID] == nil { // otherwise its keys are still to be handed over
+				open[p.Index] = p
+			}
+			return true
+		})
+	})
+
+	for index, cancel := range s.asking {
+		if _, isOpen := open[index]; !isOpen {
+			cancel()
+			delete(s.asking, index)
+		}
+	}
+
+	for index, p := range open {
+		if s.asking[index] != nil {
+			continue
+		}
+		var keys []string
+		if p.ID == last.id {
+			keys = last.asked
+		}
+
+		own, cancel := context.WithCancel(ctx)
+		s.asking[index] = cancel
+		s.group.Go(func() error {
+			s.task.awaitOrphans(own, p, keys)
+			return nil
+		})
+	}
+}
+
 // stand stores the running reconciliations that do not work at present.
 func (t *Task) stand(reconciliations map[uint64]Progress) {
 	t.mu.Lock()
@@ -205,9 +254,9 @@ func (s *supervisor) start(ctx context.Context, p fsm.Reconciliation) {
 	s.active[p.ID] = cancel
 	s.group.Go(func() error {
 		defer cancel()
-		s.task.runReconciliation(own, p)
+		asked := s.task.runReconciliation(own, p)
 		select {
-		case s.ended <- p.ID:
+		case s.ended <- ending{p.ID, asked}:
 		case <-ctx.Done():
 		}
 		return nil

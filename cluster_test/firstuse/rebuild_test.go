@@ -32,7 +32,9 @@ func TestRebuiltDatabase_HealsByItself(t *testing.T) {
 	}
 	u.followsAChange("desk")
 
-	u.exec("TRUNCATE shop.orders") // one table may have been emptied by mistake
+	// One table may have been replaced by mistake.
+	u.exec("CREATE TABLE shop.blank LIKE shop.orders")
+	u.exec("RENAME TABLE shop.orders TO shop.former, shop.blank TO shop.orders")
 	u.await("quiesce cache status", 0, "quiesce reconciliation approve")
 }
 

@@ -37,6 +37,7 @@ func (w *world) fillAccounts() []string {
 
 func (w *world) status(name string) (cache api.Cache) {
 	must(w.t, json.Unmarshal([]byte(w.Must(w.t, "quiesce cache status -o json "+name)), &cache))
+	cache.Next = harness.Approving(cache.Next)
 	return cache
 }
 
@@ -244,6 +245,8 @@ func TestOrphans_StayProtectedWhenAColdCacheGetsATemplate(t *testing.T) {
 	w.want(fmt.Sprintf(apply, both), 0, protected, "!compare:", "!any type")
 	w.want(fmt.Sprintf(apply, both+", on_wrong_type: ignore, keep: ['product:9??', 'prodcut:*']"), 0, protected, "!compare:",
 		"from dead to ignore", "are plain characters", "prodcut:* under keep fits no template")
+	w.want(fmt.Sprintf(apply, both+", keep: ['product:session:{token}']"), 0, "write product:session:*")
+	w.want("quiesce cache add products --keep product:7,product:8", 0, "write --keep product:7 --keep product:8")
 }
 
 // G10. The join table has adopted the keys of its users, which keep their own rows.

@@ -142,7 +142,8 @@ func repairAdvice() []advised {
 	return []advised{
 		{reason: api.CacheNeedsRepair, when: "the table is swapped",
 			cause: executing("CREATE TABLE @_new LIKE @", "INSERT INTO @_new SELECT id, 5, note, owner FROM @", "RENAME TABLE @ TO @_old, @_new TO @")},
-		{reason: api.CacheAwaitsApproval, when: "the table is truncated", cause: executing("TRUNCATE @")},
+		{reason: api.CacheAwaitsApproval, when: "the table is replaced by an empty one",
+			cause: executing("CREATE TABLE @_new LIKE @", "RENAME TABLE @ TO @_old, @_new TO @")},
 		{reason: api.CacheRepairPostponed, when: "Redis is flushed again and again", own: true, cause: func(s *scene) func() {
 			s.eventually("the leader to put a repair off", func() bool {
 				loseKeys(s)

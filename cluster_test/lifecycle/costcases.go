@@ -230,7 +230,7 @@ func longOutage(s *scene) string {
 		// If the leader cannot repeat the writes that the restart may have lost, the orphan key needs a person's approval.
 		if strings.Contains(out, "quiesce reconciliation approve") {
 			s.t.Logf("the repair had to be approved")
-			s.shell(s.t, "quiesce "+s.advice(out, "reconciliation approve", "\n"))
+			s.shell(s.t, s.statusOf("@_long").Next)
 		}
 		<-time.After(2 * time.Second)
 		return fmt.Errorf("%s", out)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/oracle"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
@@ -78,6 +79,7 @@ func (s *scene) statusOf(name string) (cache api.Cache) {
 	if out := s.quiesce("cache status "+name+" -o json", 0); json.Unmarshal([]byte(out), &cache) != nil {
 		s.t.Fatalf("the status is %s", out)
 	}
+	cache.Next = harness.Approving(cache.Next)
 	return cache
 }
 

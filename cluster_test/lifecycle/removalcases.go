@@ -16,7 +16,7 @@ func removalCases() []trial {
 	return []trial{
 		{name: "harmless statements leave a cache of mode invalidate alone", alone: true, play: harmlessStatements},
 		{name: "a cache of mode invalidate is emptied gradually", way: api.WayBinlog, play: gradualRemoval},
-		{name: "a TRUNCATE after a cascade needs approval", way: api.WayBinlog, play: truncateAfterCascade},
+		{name: "an empty table after a cascade needs approval", way: api.WayBinlog, play: emptyAfterCascade},
 	}
 }
 
@@ -71,12 +71,14 @@ func gradualRemoval(s *scene) string {
 	return s.judge(lostData)
 }
 
-func truncateAfterCascade(s *scene) string {
+func emptyAfterCascade(s *scene) string {
 	s.withOwner = true
 	s.exec("CREATE TABLE @_users (id INT PRIMARY KEY)", "INSERT INTO @_users VALUES (1), (2), (3)")
 	s.create(", FOREIGN KEY (owner) REFERENCES @_users (id) ON DELETE CASCADE")
 	s.add()
-	s.app.without(func() { s.exec("DELETE FROM @_users WHERE id = 1", "TRUNCATE @") })
+	s.app.without(func() {
+		s.exec("DELETE FROM @_users WHERE id = 1", "CREATE TABLE @_new LIKE @", "RENAME TABLE @ TO @_old, @_new TO @")
+	})
 	harness.Eventually(s.t, caseMax, "the cluster to ask for approval", func() error {
 		if cache := s.status(); !strings.HasPrefix(cache.Next, "quiesce reconciliation approve") {
 			return fmt.Errorf("%+v", cache)
@@ -84,7 +86,7 @@ func truncateAfterCascade(s *scene) string {
 		return nil
 	})
 	if s.redis.Client.Exists(s.t.Context(), s.table+":1").Val() == 0 {
-		s.t.Error("the key of a truncated row was removed without approval")
+		s.t.Error("the key of a lost row was removed without approval")
 	}
 	return s.judge(lostData)
 }

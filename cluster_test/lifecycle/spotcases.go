@@ -123,7 +123,7 @@ func manyApprovals(s *scene) string {
 	}
 	for i := range caches {
 		s.await(fmt.Sprint("restored", i))
-		s.exec(fmt.Sprint("TRUNCATE restored", i))
+		s.exec(fmt.Sprintf("CREATE TABLE empty%d LIKE restored%[1]d", i), fmt.Sprintf("RENAME TABLE restored%d TO full%[1]d, empty%[1]d TO restored%[1]d", i))
 	}
 	s.eventually("all to await approval", func() bool { return strings.Count(s.quiesce("cache status", 0), "reconciliation approve") == caches })
 	s.quiesce("reconciliation approve", 64, "--all")

@@ -20,12 +20,20 @@ type event struct {
 	pauses  string   // the cache that a person has paused
 	outage  bool     // barriers cannot be true before it has ended
 	ofBlog  bool     // the shop should not notice it
+	once    bool     // each of the repairs may happen only once
+	slow    bool     // the short form leaves it out
 }
 
 var events = []event{
 	{name: "migration by GORM", play: (*day).migrateLikeGORM},
 	{name: "migration by Rails", play: (*day).migrateLikeRails},
 	{name: "migration by Django", play: (*day).migrateLikeDjango},
+	{name: "migration by Laravel", play: (*day).migrateLikeLaravel},
+	{name: "migration without nodes", play: (*day).migrateWithoutNodes, outage: true, repairs: []string{"posts", "comments"}, once: true, slow: true},
+	{name: "conversion to utf8mb4", play: (*day).convertToUnicode, repairs: []string{"members", "posts", "comments"}, once: true, slow: true},
+	{name: "pt-online-schema-change", play: (*day).changeSchemaOnline, repairs: []string{"members", "comments"}, once: true, slow: true},
+	{name: "retention job", play: (*day).dropOldPartition, repairs: []string{"notices"}, once: true, slow: true},
+	{name: "reboot of everything", play: (*day).reboot, outage: true, slow: true},
 	{name: "partitions and table options", play: (*day).maintainTables},
 	{name: "migration of all shards", play: (*day).migrateShards},
 	{name: "log rotation", play: func(d *day) { d.exec("FLUSH BINARY LOGS") }},
@@ -74,6 +82,13 @@ func (d *day) migrateLikeDjango() {
 		"ALTER TABLE `@` MODIFY `price` numeric(12, 2) NULL",
 		"ALTER TABLE `@` ADD COLUMN `flag_$` bool DEFAULT b'0' NOT NULL",
 		"ALTER TABLE `@` ALTER COLUMN `flag_$` DROP DEFAULT")
+}
+
+func (d *day) migrateLikeLaravel() {
+	d.migrate("alter table `@` add `a_$` int not null default '0' after `n`",
+		"alter table `@` add `b_$` varchar(255) null after `n`",
+		"alter table `@` add `c_$` timestamp null after `n`",
+		"alter table `@` modify `a_$` bigint not null default '0'")
 }
 
 func (d *day) maintainTables() {

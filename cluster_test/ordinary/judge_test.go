@@ -98,13 +98,14 @@ func (h *harm) meanWrite() float64 {
 // day is a world with its traffic and its judge.
 type day struct {
 	*world
-	shop *instance
+	shop   *instance
+	unlock func() // ends the jobs that hold locks
 
-	instancesStarted, migrations int
-	release                      int // of the shop
-	frontLoads                   atomic.Int64
-	states                       string // the members that were added to an ENUM
-	lastReconciliation           uint64 // that was judged
+	instancesStarted, migrations, boots int
+	release                             int // of the shop
+	frontLoads                          atomic.Int64
+	states                              string // the members that were added to an ENUM
+	lastReconciliation                  uint64 // that was judged
 
 	mu   sync.Mutex
 	harm *harm // of the present event
@@ -143,7 +144,9 @@ func (d *day) judge(e event) *harm {
 	time.Sleep(d.linger)
 	d.awaitCalm()
 	d.countRepairs(e)
-	deleted := d.storeColdKeys()
+	deleted := slices.DeleteFunc(d.storeColdKeys(), func(key string) bool {
+		return strings.HasPrefix(key, "posts:") && slices.Contains(e.repairs, "posts") // its repair cannot compare them
+	})
 	lost := d.bystanders.Lost(d.Context(), false)
 	d.plantBystanders()
 
@@ -176,7 +179,8 @@ func (d *day) awaitCalm() {
 		}
 
 		for _, c := range waiting {
-			needsPerson := c.Reason == api.CacheAwaitsApproval || c.Reason == api.CacheChangesMissed || elapsed > personAfter
+			// A question about cached misses ends by itself when they have expired.
+			needsPerson := c.Reason == api.CacheChangesMissed || elapsed > personAfter
 			if needsPerson && c.Next != "" && !advised[c.Next] {
 				advised[c.Next] = true
 				d.followAdvice(c)
@@ -194,7 +198,7 @@ func (d *day) followAdvice(c api.Cache) {
 		h.personSteps++
 		h.note("%s needed %s: %s", c.Name, c.Next, c.Why)
 	})
-	d.operator.Run(d, c.Next) // the next status shows whether it has helped
+	d.operator.Run(d, harness.Approving(c.Next)) // the next status shows whether it has helped
 }
 
 // reconciliations returns those that the cluster remembers, oldest first.
@@ -206,8 +210,12 @@ func (w *world) reconciliations() []api.Reconciliation {
 }
 
 func (d *day) countRepairs(e event) {
+	repaired := map[string]bool{}
 	for _, p := range d.reconciliations() {
-		if p.ID > d.lastReconciliation && p.Cause != "" && !slices.Contains(e.repairs, p.Mapping) {
+		isNew := p.ID > d.lastReconciliation && p.Cause != ""
+		isExpected := slices.Contains(e.repairs, p.Mapping) && !(e.once && repaired[p.Mapping])
+		repaired[p.Mapping] = repaired[p.Mapping] || isNew
+		if isNew && !isExpected {
 			d.count(func(h *harm) {
 				h.needlessRepairs++
 				h.note("%s was repaired, because %s", p.Mapping, p.Cause)

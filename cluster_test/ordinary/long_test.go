@@ -62,12 +62,24 @@ func requireNoHarm(t *testing.T, h *harm) {
 // This is the short form, which judges only the counts.
 func TestOrdinaryDay_DoesNoHarm(t *testing.T) {
 	t.Parallel()
+	playShortDay(t, false)
+}
+
+func TestOrdinaryDay_MaintenanceNeedsNoPerson(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	playShortDay(t, true)
+}
+
+func playShortDay(t *testing.T, slow bool) {
 	order := tier.Seed()
 	t.Log("the seed is", order)
 
 	d := newDay(newWorld(t, shortDay))
 	for _, e := range shuffledEvents(rand.New(rand.NewPCG(order, 0))) {
-		requireNoHarm(t, d.judge(e))
+		if e.slow == slow {
+			requireNoHarm(t, d.judge(e))
+		}
 	}
 }
 

@@ -219,7 +219,7 @@ func (d *day) serveWrite(in *instance) {
 	d.count(func(h *harm) { h.writes = append(h.writes, time.Since(began)) })
 }
 
-// startJobs starts the work that belongs to no instance: two thirds of an update a second for each shard, a cached default, and locks.
+// startJobs starts the work that belongs to no instance: two thirds of an update a second for each shard, cached misses, and locks.
 func (d *day) startJobs() {
 	visit := func() { _, _ = d.increment("visits", firstSpareRow+rand.N(d.shards)) } // MySQL may be restarting
 	d.Cleanup(repeat(6*time.Second/time.Duration(d.shards), visit, visit, visit, visit))
@@ -227,7 +227,21 @@ func (d *day) startJobs() {
 	cacheDefault := func() {
 		d.redis.Client.SetNX(context.Background(), "prefs:777", `{"user_id":777,"theme":"light"}`, time.Hour)
 	}
-	d.Cleanup(repeat(d.every, cacheDefault, d.lockHolder("shop/report"), d.lockHolder("blog/digest")))
+
+	// Visitors ask for members who do not exist. One application caches a pickled None for them, and another a mark of its own.
+	cacheMiss := func() {
+		for _, mark := range []string{"\x80\x05N.", unreadable + "not found"} {
+			d.redis.Client.Set(context.Background(), fmt.Sprint("member:guest", rand.Uint32()), mark, d.missLasts)
+		}
+	}
+	d.Cleanup(repeat(d.every, cacheDefault, cacheMiss))
+	d.takeLocks()
+}
+
+func (d *day) takeLocks() {
+	d.boots++
+	d.unlock = repeat(d.every, d.lockHolder(fmt.Sprint("shop/report/", d.boots)), d.lockHolder(fmt.Sprint("blog/digest/", d.boots)))
+	d.Cleanup(d.unlock)
 }
 
 // lockHolder takes a lock, and returns the step that checks whether it is still held.

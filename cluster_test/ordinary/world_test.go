@@ -22,11 +22,14 @@ type size struct {
 	every  time.Duration // between two writes of one cache
 	linger time.Duration // for which the consequences of an event are awaited
 	quiet  time.Duration // without events, for comparison
+
+	missLasts time.Duration // for which readers cache that a row does not exist
 }
 
 var (
-	wholeDay = size{nodes: 3, products: 200_000, drafts: 20_000, shards: 300, every: 200 * time.Millisecond, linger: 15 * time.Second, quiet: time.Minute}
-	shortDay = size{nodes: 3, products: 2_000, drafts: 100, shards: 4, every: 400 * time.Millisecond}
+	wholeDay = size{nodes: 3, products: 200_000, drafts: 20_000, shards: 300, every: 200 * time.Millisecond, linger: 15 * time.Second, quiet: time.Minute,
+		missLasts: 30 * time.Second}
+	shortDay = size{nodes: 3, products: 2_000, drafts: 100, shards: 4, every: 400 * time.Millisecond, missLasts: 5 * time.Second}
 )
 
 const (
@@ -83,6 +86,8 @@ caches:
   comments: {key: "comments:{id}", columns: [id, n]}
   posts: {adopt: ["posts:{id}"]}
   tags: {adopt: ["tags:{id}"]}
+  members: {adopt: ["members:{id}", "member:{name}"]}
+  notices: {key: "notices:{id}", columns: [id, n]}
 `,
 }
 
@@ -181,6 +186,9 @@ func (w *world) moveIn() {
 	w.exec("INSERT INTO settings (name, uid) VALUES ('theme', 1)")
 	w.exec("CREATE TABLE prefs (user_id INT PRIMARY KEY, theme VARCHAR(9))")
 	w.exec("INSERT INTO prefs VALUES (1, 'dark')")
+	w.exec("CREATE TABLE members (id INT PRIMARY KEY, name VARCHAR(40) UNIQUE, n INT DEFAULT 0) CHARACTER SET utf8mb3")
+	w.exec("INSERT INTO members (id, name) VALUES (1, 'ann')")
+	w.createTable("notices", 1, "PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (1000))")
 
 	w.storeColdKeys()
 	for name, text := range files {
@@ -222,7 +230,7 @@ func (w *world) storeColdKeys() (missing []string) {
 		}
 	}
 
-	w.store("setting_theme_1", "tags:1")
+	w.store("setting_theme_1", "tags:1", "members:1", "member:ann")
 	w.redis.Do("SET", "prefs:1", `{"user_id":1,"theme":"dark"}`, "EX", 86_400)
 	return missing
 }

@@ -151,14 +151,32 @@ func (p *filePlan) wrongCaches(ctx context.Context) ([]api.Cache, error) {
 	}), err
 }
 
-func describeWrong(cache api.Cache) string {
+// hidesRows reports whether the output may go to the log of a pipeline, which must not have rows or the names of keys.
+func (p *filePlan) hidesRows() bool { return !p.asked.showRows && newScreen(p.out, "") == nil }
+
+// withoutKeyNames replaces the explanations that may quote keys.
+func withoutKeyNames(cache api.Cache) api.Cache {
+	const hidden = ", and quiesce cache status has the details"
+	switch cache.Reason {
+	case api.CacheAwaitsApproval:
+		cache.Why = "its repair awaits approval" + hidden
+	case api.CacheChangesMissed:
+		cache.Why = "it has missed changes" + hidden
+	}
+	return cache
+}
+
+func (p *filePlan) describeWrong(cache api.Cache) string {
+	if p.hidesRows() {
+		cache = withoutKeyNames(cache)
+	}
 	return strings.TrimSuffix("cache "+cache.Name+" is not in step: "+cache.Why+"; "+cache.Next, "; ")
 }
 
 func (p *filePlan) warnOfWrongCaches(ctx context.Context) error {
 	wrong, err := p.wrongCaches(ctx)
 	for _, cache := range wrong {
-		p.warn("The %s", describeWrong(cache))
+		p.warn("The %s", p.describeWrong(cache))
 	}
 	return err
 }
@@ -176,7 +194,7 @@ func (p *filePlan) awaitWays(ctx context.Context) error {
 			continue
 		}
 		for _, cache := range wrong {
-			p.say(describeWrong(cache))
+			p.say(p.describeWrong(cache))
 		}
 		if !broken {
 			return nil

@@ -269,7 +269,7 @@ func (p *filePlan) mappingNamed(name string) (api.Mapping, bool) {
 func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*addition, error) {
 	request := entry.Request
 	request.TakeOver = p.asked.takeOver
-	hidesRows := !p.asked.showRows && newScreen(p.out, "") == nil
+	hidesRows := p.hidesRows()
 	request.NoRows = hidesRows && p.cluster.Caller != nil // older nodes know neither field
 
 	a := &addition{cli: p.cli, name: entry.Name, entry: &request, hidesRows: hidesRows, asked: cacheAsked{noSchedule: request.NoSchedule,

@@ -221,6 +221,9 @@ func (a *addition) settle(ctx context.Context, endsWait func(api.Cache) bool) (a
 		if err := a.post(ctx, cachePath(a.name)+"/wait", ask, &answer); err != nil {
 			return answer, err
 		}
+		if a.hidesRows {
+			answer.Cache = withoutKeyNames(answer.Cache)
+		}
 		cache := answer.Cache
 		// A slow server may not have been checked since, and an earlier check may have seen half of the triggers.
 		outdated := cache.CheckedAgeMs == nil || *cache.CheckedAgeMs > ask.BeforeMs

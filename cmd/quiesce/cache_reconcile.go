@@ -375,21 +375,6 @@ func (c *cli) reconcileShow() *cobra.Command {
 	}
 }
 
-func (c *cli) reconcileDifferences() *cobra.Command {
-	return &cobra.Command{
-		Use:   "differences ID",
-		Short: "Show the differences that a reconciliation found, with both values",
-		Args:  takes(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := c.reportOf(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return c.show(report.Differences, func(w io.Writer) { writeFound(w, report, len(report.Differences)) })
-		},
-	}
-}
-
 func (c *cli) scheduleCommand() *cobra.Command {
 	return group("schedule", "Run reconciliations on a schedule", c.scheduleLs(), c.scheduleShow(), c.scheduleSet(),
 		c.scheduleRm())

@@ -339,7 +339,8 @@ func percentText(x float64) string {
 // writeFound prints up to most differences, with the values of table and cache below each other.
 func writeFound(w io.Writer, r reconciliationReport, most int) {
 	total := foundIn(r.Reconciliation)
-	if explain.MayKeepOrphans(r.Reconciliation) { // the rows are repaired, and would bury what the approval is about
+	asksToDelete := r.Reconciliation.ApprovalFor == api.ApproveOrphans && r.Reconciliation.Keys != nil
+	if asksToDelete { // the rows are repaired, and would bury what the approval is about
 		r.Differences = slices.DeleteFunc(slices.Clone(r.Differences), func(d api.Difference) bool { return d.Class != api.ClassOrphan })
 	}
 	for _, d := range r.Differences[:min(most, len(r.Differences))] {
@@ -348,6 +349,10 @@ func writeFound(w io.Writer, r reconciliationReport, most int) {
 	}
 	shown := uint64(min(most, len(r.Differences)))
 	switch {
+	case asksToDelete:
+		keys := r.Reconciliation.Keys
+		fmt.Fprintf(w, "\nAwaiting approval: %s. quiesce reconciliation differences %d --all lists every one.\n",
+			text.Count(keys.Orphan-keys.Removed, "key"), r.Reconciliation.ID)
 	case total == shown:
 	case len(r.Differences) > most && r.Reconciliation.ID > 0:
 		fmt.Fprintf(w, "\n%s in all; quiesce reconciliation differences %d shows %d\n", differencesText(total),
@@ -493,7 +498,8 @@ func reconciliationVerdict(p api.Reconciliation, cache string) error {
 	switch {
 	case explain.MayKeepOrphans(p):
 		return advise(&exitError{exitDivergent, fmt.Errorf("reconciliation %d awaits approval: %s", p.ID, p.Reason)},
-			"quiesce reconciliation approve %d deletes them, and quiesce reconciliation keep %[1]d keeps them", p.ID)
+			"look at the keys with quiesce reconciliation differences %d --all; then quiesce reconciliation approve %[1]d deletes them, "+
+				"and quiesce reconciliation keep %[1]d keeps them", p.ID)
 	case p.State == api.ReconciliationAwaitingApproval:
 		return advise(&exitError{exitDivergent, fmt.Errorf("reconciliation %d awaits approval: %s", p.ID, p.Reason)},
 			"quiesce reconciliation approve %d continues it, quiesce reconciliation cancel %[1]d ends it", p.ID)

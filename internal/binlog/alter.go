@@ -12,13 +12,20 @@ type alteration struct {
 	redefined      []definition
 	moves          bool // columns may have other places in a row afterwards
 
+	created  []definition // the added columns that certainly did not exist
+	inserted []string     // the added columns that have FIRST or AFTER
+	reorders bool         // an existing column has FIRST or AFTER
+
+	toUnicode   bool // all texts are converted to utf8mb4, which can hold each of them
+	setsCharset bool // the default of the table, which a column takes when it is declared without one
+
 	addedKeys []foreignKey // that cascade
 	addsKeys  bool         // of any kind
 	dropsKeys bool
 }
 
 func (a alteration) empty() bool {
-	return len(a.added)+len(a.removed)+len(a.redefined)+len(a.addedKeys) == 0 && !a.dropsKeys
+	return len(a.added)+len(a.removed)+len(a.redefined)+len(a.addedKeys) == 0 && !a.dropsKeys && !a.toUnicode
 }
 
 // harmlessClauses has the beginnings of the clauses of ALTER TABLE that change neither values nor the order of columns.
@@ -61,7 +68,7 @@ func parseAlter(database string, tokens []token) (a alteration, understood bool)
 	if len(rest) > 2 && rest[0].is(".") {
 		database, rest = tokens[2].text, rest[2:]
 	}
-	if slices.ContainsFunc(rest, isPrimary) || has(rest, "VERSIONING", "PERIOD") {
+	if slices.ContainsFunc(rest, isPrimary) || isTemporal(rest) {
 		return alteration{}, false
 	}
 	if rest[len(rest)-1].is(";") {
@@ -79,6 +86,42 @@ func parseAlter(database string, tokens []token) (a alteration, understood bool)
 	return a, true
 }
 
+// isTemporal reports whether an ALTER TABLE concerns MariaDB's system versioning or periods. A column may be named period.
+func isTemporal(tokens []token) bool {
+	return contains(tokens, "SYSTEM", "VERSIONING") || contains(tokens, "PERIOD", "FOR") || contains(tokens, "PERIOD", "IF")
+}
+
+// takeOptions reports whether a clause has only table options that change no value.
+func (a *alteration) takeOptions(clause []token) bool {
+	setsCharset := false
+	for len(clause) > 0 {
+		isCharset := begins(clause, "CHARACTER", "SET") || clause[0].is("CHARSET", "COLLATE")
+		switch {
+		case isCharset, clause[0].is("COMMENT"):
+			setsCharset = setsCharset || isCharset
+			clause = afterOption(skip(clause, "CHARACTER"))
+		case isHarmlessOption(clause[0]):
+			clause = clause[1:]
+		default:
+			return false
+		}
+	}
+
+	a.setsCharset = a.setsCharset || setsCharset
+	return true
+}
+
+// afterOption removes a keyword with its value. A value in single quotes is no token of its own.
+func afterOption(tokens []token) []token {
+	if begins(tokens[1:], "=") {
+		tokens = tokens[1:]
+	}
+	if tokens[0].strings != "" {
+		return tokens[1:]
+	}
+	return tokens[min(2, len(tokens)):]
+}
+
 // take adds a clause, and reports whether it is understood. database is that of the table.
 func (a *alteration) take(database string, clause []token) bool {
 	if begins(clause, "ADD", "CONSTRAINT") { // its name is optional
@@ -92,10 +135,14 @@ func (a *alteration) take(database string, clause []token) bool {
 	switch {
 	case has(clause, "ENGINE") && !has(clause, "INNODB"): // as in ENGINE='BLACKHOLE': strings are no tokens
 		return false
-	case !slices.ContainsFunc(clause, func(t token) bool { return !isHarmlessOption(t) }):
+	case a.takeOptions(clause):
 		return true
 	case slices.ContainsFunc(harmlessClauses, func(words []string) bool { return begins(clause, words...) }):
 		return true
+	case begins(clause, "CONVERT", "TO"):
+		target := skip(clause[2:], "CHARACTER")
+		a.toUnicode = len(target) > 0 && charsetName(target) == "utf8mb4"
+		return a.toUnicode
 	case begins(clause, "DROP", "FOREIGN", "KEY"), begins(clause, "DROP", "CONSTRAINT"):
 		a.dropsKeys = true
 		return true
@@ -135,26 +182,43 @@ func (a *alteration) takeColumn(clause []token) bool {
 	}
 
 	name, rest := strings.ToLower(rest[0].text), rest[1:]
-	a.moves = a.moves || has(rest, "FIRST", "AFTER")
+	hasPlace := has(rest, "FIRST", "AFTER")
+	a.moves = a.moves || hasPlace
+	a.reorders = a.reorders || hasPlace && !verb.is("ADD")
 	switch {
 	case verb.is("ADD"):
-		a.added = append(a.added, name)
+		a.add(definition{name, rest}, hasPlace, has(clause, "EXISTS"))
 	case verb.is("DROP") && len(rest) == 0:
 		a.removed, a.moves = append(a.removed, name), true
 		a.dropped = append(a.dropped, name)
 	case begins(clause, "RENAME", "COLUMN") && len(rest) == 2:
-		a.removed, a.added = append(a.removed, name), append(a.added, strings.ToLower(rest[1].text))
+		a.rename(name, rest[1].text)
 	case verb.is("MODIFY") && len(rest) > 0:
 		a.redefined = append(a.redefined, definition{name, rest})
 	case verb.is("CHANGE") && len(rest) > 1:
 		a.redefined = append(a.redefined, definition{name, rest[1:]})
-		if renamed := strings.ToLower(rest[0].text); renamed != name {
-			a.removed, a.added = append(a.removed, name), append(a.added, renamed)
-		}
+		a.rename(name, rest[0].text)
 	default:
 		return false
 	}
 	return true
+}
+
+func (a *alteration) add(d definition, hasPlace, mayExist bool) {
+	a.added = append(a.added, d.name)
+	if hasPlace {
+		a.inserted = append(a.inserted, d.name)
+	}
+	if !mayExist && len(d.tokens) > 0 {
+		a.created = append(a.created, d)
+	}
+}
+
+// rename does nothing if only the letter case changes, which MySQL ignores.
+func (a *alteration) rename(from, to string) {
+	if to = strings.ToLower(to); to != from {
+		a.removed, a.added = append(a.removed, from), append(a.added, to)
+	}
 }
 
 // skip removes some words from the beginning of tokens, if they are there.

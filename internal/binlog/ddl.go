@@ -2,7 +2,6 @@ package binlog
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -227,118 +226,10 @@ func (t *shape) succeed(before *shape, statement *transaction) {
 	}
 	if before.ahead(statement) {
 		t.certain, t.decoded = maps.Clone(before.certain), before.decoded
+		t.inserted = before.inserted
 	}
 
 	t.former = slices.DeleteFunc(before.foreignKeys(), func(k foreignKey) bool { return slices.ContainsFunc(t.parents, k.equal) })
-}
-
-// judge notes what a statement means for the mappings that a table reaches. next is the table's new shape.
-func (s *Stream) judge(e effect, t *watched, next *shape) {
-	v := s.verdictOn(e, next)
-	// Earlier events were read with columns or foreign keys that the table may have got only by this statement.
-	misread := t.ahead(&s.current) && (e.moves && t.decoded || !v.spares(t.tracked, false))
-
-	for _, m := range t.mappings {
-		spared := v.spares(m.uses, m.usesAll())
-		switch {
-		case m.shard != "" && spared && !misread:
-			s.reshapeShard(m, t, e, next, "")
-		case m.shard != "":
-			s.reshapeShard(m, t, e, next, "has "+e.verb+" in the binary log")
-		case !spared && m.onlyLoses(e, v):
-			s.found.add(m.name, Cause{Text: fmt.Sprintf("its values may still have a column that table %s has lost", t.name.table), Surplus: true})
-		case !spared:
-			dropsDatabase := e.verb == "DROP" && len(e.databases) > 0
-			s.found.add(m.name, Cause{Text: fmt.Sprintf("the binary log has %s for table %s", e.verb, t.name.table), Dropped: dropsDatabase})
-		}
-	}
-
-	for _, name := range t.reached() {
-		sharded := s.shards[name] != nil
-		if !sharded {
-			s.reshaped = append(s.reshaped, name)
-		}
-		if misread && (!sharded || t.cascades[name] != nil) {
-			s.found.need(name, fmt.Sprintf("the binary log has %s for table %s, whose definition before that is unknown", e.verb, t.name.table))
-		}
-	}
-
-	maps.Copy(next.certain, v.kept)
-	for _, name := range slices.Concat(v.changed, v.added) {
-		delete(next.certain, name)
-	}
-	if !v.known {
-		next.certain = nil
-		next.original = nil
-	}
-
-	next.original = next.original.after(e.alteration)
-	next.dropped = slices.Compact(slices.Sorted(slices.Values(slices.Concat(next.dropped, e.dropped))))
-}
-
-// onlyLoses reports whether all that a statement does to the values of an adopted cache is to make some of their columns surplus.
-func (m followed) onlyLoses(e effect, v verdict) bool {
-	isKept := func(name string) bool { return !slices.Contains(e.dropped, name) || slices.Contains(v.added, name) }
-	return m.rule.Spec().Mode == mapping.Invalidate && v.known && !slices.ContainsFunc(v.changed, isKept) && !overlap(v.added, m.uses)
-}
-
-// verdict has the columns whose values a statement may have changed.
-type verdict struct {
-	known   bool // otherwise it may have changed anything
-	added   []string
-	changed []string
-	kept    map[string]column // the redefined columns whose values stay, as they are afterwards
-}
-
-// spares reports whether some columns keep their values. With all, each column that the table had counts.
-func (v verdict) spares(columns []string, all bool) bool {
-	return v.known && !overlap(v.added, columns) && !overlap(v.changed, columns) && !(all && len(v.changed) > 0)
-}
-
-func (s *Stream) verdictOn(e effect, next *shape) verdict {
-	if !e.understood || e.anywhere || !e.empty() && len(next.certain) == 0 {
-		return verdict{}
-	}
-
-	for _, k := range e.addedKeys {
-		k.parent = s.head.settings.name(k.parent.database, k.parent.table)
-		if !s.head.settings.logsCascades() && !slices.ContainsFunc(next.foreignKeys(), k.equal) {
-			return verdict{} // it is gone again, so its cascades would be missed
-		}
-	}
-
-	v := verdict{known: true, added: e.added, changed: slices.Clone(e.removed), kept: map[string]column{}}
-	for _, name := range e.added {
-		if slices.Contains(next.dropped, name) { // it is back with other values
-			v.changed = append(v.changed, name)
-		}
-	}
-
-	converts := false
-	for _, d := range e.redefined {
-		was, existed := next.certain[d.name]
-		now, keepsValues := d.applyTo(was, e.strict)
-		if !existed || !keepsValues || next.columns[d.name].Collation != was.Collation {
-			v.changed = append(v.changed, d.name)
-			converts = true
-			continue
-		}
-
-		v.kept[d.name] = now
-		if now.Type != was.Type && next.feedsOthers(d.name, nil) { // an expression may depend on the type
-			converts = true
-		}
-	}
-
-	for name, c := range next.certain {
-		if c.KeyPart > 0 && slices.Contains(v.changed, name) { // it orders the rows of lists
-			return verdict{}
-		}
-		if c.generated && converts {
-			v.changed = append(v.changed, name)
-		}
-	}
-	return v
 }
 
 // usedColumns returns the columns of a rule's table on which its keys and values depend, in lower case.

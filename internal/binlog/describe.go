@@ -120,6 +120,7 @@ func (d *description) readColumns(ctx context.Context) error {
 		c := column{Column: mapping.NewColumn(cell["name"], cell["type"], cell["nullable"] == "YES"), index: position - 1,
 			generated: cell["expression"] != "", expression: cell["expression"], counter: strings.Contains(cell["extra"], "auto_increment")}
 		c.Collation = cell["collation"]
+		c.stored = strings.Contains(cell["extra"], "STORED")
 		if cell["part"] == "PRI" {
 			c.KeyPart = 1
 		}

@@ -59,6 +59,19 @@ func (d definition) applyTo(was column, strict bool) (now column, keepsValues bo
 	return now, sameType || widens(was.Column, now.Column)
 }
 
+// keepsTexts reports whether each value of a column is printed as before, although the column may have become narrower. In strict
+// mode, the server refuses a statement that would cut a text or a number off.
+func (d definition) keepsTexts(was column, strict bool) bool {
+	declared, attributes := d.split()
+	now := mapping.NewColumn(was.Name, plainType(declared), false)
+	replacesZero := has(attributes, "AUTO_INCREMENT") && !was.counter
+
+	// An ENUM takes the spelling of its member, and a SET their order.
+	respells := slices.Contains([]string{"enum", "set"}, now.Base()) &&
+		(was.Base() != "enum" || slices.ContainsFunc(was.Members(), func(name string) bool { return !slices.Contains(now.Members(), name) }))
+	return strict && was.PrintsAlike(now) && !has(attributes, convertingWords...) && !replacesZero && !respells
+}
+
 // contains reports whether some words follow each other anywhere among tokens.
 func contains(tokens []token, words ...string) bool {
 	for i := range tokens {

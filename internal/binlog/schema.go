@@ -37,6 +37,7 @@ type shape struct {
 	certain     map[string]column // those columns that are known to be as they were before such statements
 	former      []foreignKey      // that the table had before them, and may have kept for a while
 	decoded     bool              // rows were read by the places that it gives the columns
+	inserted    []string          // the columns that such statements have added, and whose places have shown that they moved no key column
 	unsettled   bool              // it follows DDL, and the stream has yet to pass describedBy
 	original    *original         // nil if it is unknown, or no longer needed
 
@@ -52,6 +53,7 @@ type column struct {
 	mapping.Column
 	index     int // in a row of the log
 	generated bool
+	stored    bool // it is generated when its row is written or copied
 	counter   bool // it has AUTO_INCREMENT
 
 	expression string // of a generated column

@@ -23,6 +23,8 @@ type ShardChange struct {
 	Gone    bool
 	Need    string // what follows its name in a sentence on why its changed rows are unknown; empty if they are known
 	Routine bool   // the statement was DROP, so its rows are certainly gone
+
+	Deletes, KeepsRows bool // see Cause
 }
 
 // members has the tables of a sharded mapping, by their names in the log.
@@ -122,9 +124,10 @@ func (s *Stream) join(logged tableName, joining []ShardChange, why string) {
 	}
 }
 
-// reshapeShard notes DDL on a shard. why is empty if that has changed no value.
-func (s *Stream) reshapeShard(m followed, t *watched, e effect, next *shape, why string) {
-	change := ShardChange{Mapping: m.name, Table: s.shards[m.name][t.name], Need: why, Routine: e.verb == "DROP"}
+// reshapeShard notes DDL on a shard. The text of the cause is empty if that has changed no value.
+func (s *Stream) reshapeShard(m followed, t *watched, e effect, next *shape, cause Cause) {
+	change := ShardChange{Mapping: m.name, Table: s.shards[m.name][t.name], Need: cause.Text, Routine: e.verb == "DROP",
+		Deletes: cause.Deletes, KeepsRows: cause.KeepsRows}
 	change.Gone = len(next.columns) == 0 && e.verb != "CREATE"
 	if change.Gone {
 		delete(s.shards[m.name], t.name)

@@ -81,6 +81,7 @@ type effect struct {
 	writes    bool        // it changes rows only
 
 	strict     bool // its session has a strict sql_mode
+	deletes    bool // it only deletes the rows of a table or of some partitions
 	fills      bool // it creates a table with the rows of a query
 	ifAbsent   bool // it does nothing to a table that exists
 	understood bool // it changes only indexes, how rows are stored, and what the alteration says
@@ -105,6 +106,7 @@ func effectOf(database, statement string) effect {
 	}
 
 	e := effect{verb: strings.ToUpper(verb.text), anywhere: len(tokens) >= tokensMax}
+	e.deletes = verb.is("TRUNCATE") || verb.is("ALTER") && (contains(tokens, "DROP", "PARTITION") || contains(tokens, "TRUNCATE", "PARTITION"))
 	switch defines := verb.is("CREATE", "ALTER", "DROP", "RENAME"); {
 	case verb.is("ANALYZE") && has(tokens[:min(3, len(tokens))], "TABLE", "TABLES"): // MariaDB executes any other statement that it analyzes
 		return effect{}

@@ -43,6 +43,9 @@ type Request struct {
 	After    *Stream // an ended stream of the same position or an earlier one, whose snapshots it takes over; may be nil
 	Images   bool    // keys come with the images of their rows where that is possible
 
+	// Unwatched means that nobody may have watched the server since that position, so that a crash could have gone unnoticed.
+	Unwatched bool
+
 	// Shards has the known tables of the sharded mappings, and IsShard says which others belong to one.
 	Shards  map[string][]mapping.TableName
 	IsShard func(spec mapping.Spec, table mapping.TableName) bool
@@ -86,6 +89,9 @@ type Cause struct {
 	Cascade bool // foreign keys are the only cause
 	Dropped bool // the whole database was dropped
 	Surplus bool // no value has changed, but a column was dropped
+
+	Deletes   bool // the log proves that the missing rows were deleted, by TRUNCATE or DROP PARTITION
+	KeepsRows bool // values may have changed, but no row has gone or has got other keys
 }
 
 // changes has keys, and mappings as a whole.
@@ -143,9 +149,19 @@ func (c *changes) add(name string, cause Cause) {
 
 	first, known := c.whole[name]
 	outweighs := first.Surplus || first.Cascade && !cause.Cascade && !cause.Surplus || cause.Dropped
-	if !known || outweighs {
+	if !known {
 		c.whole[name] = cause
+		return
 	}
+
+	both := first
+	if outweighs {
+		both = cause
+	}
+	explainsLostRows := func(c Cause) bool { return c.Deletes || c.Cascade || c.KeepsRows }
+	both.Deletes = (first.Deletes || cause.Deletes) && explainsLostRows(first) && explainsLostRows(cause)
+	both.KeepsRows = first.KeepsRows && cause.KeepsRows
+	c.whole[name] = both
 }
 
 // Stream reads the log from one position on.
@@ -213,6 +229,12 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 	}
 	if err := s.checkAnchor(ctx, h, from.anchor, r.Reader); err != nil {
 		return nil, err
+	}
+
+	if r.Unwatched {
+		if err := s.checkShutdowns(ctx, h, from.anchor, r.Reader); err != nil {
+			return nil, err
+		}
 	}
 
 	stream := &Stream{server: s, head: h, request: r, from: from, ready: make(chan struct{}, 1), emptied: make(chan struct{}, 1),

@@ -39,7 +39,8 @@ func (s *Stream) offerWitness(l *layout, deleted, updated bool) {
 	t.changed = true
 
 	// The log lacks the cascades that reach a table, but it has their causes for the tables of mappings.
-	if first && s.from.kind == kindFile && !t.xa && l.table.hasOwnRows() {
+	// A later migration may have moved the changed column, and another column's value would prove nothing.
+	if first && s.from.kind == kindFile && !t.xa && l.table.hasOwnRows() && !l.table.ahead(t) {
 		t.witness = l.witness(deleted, updated)
 	}
 }

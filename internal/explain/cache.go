@@ -216,11 +216,8 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	switch g := p.Progress; {
 	case p.State == api.ReconciliationPaused:
 		cause = api.Why{Text: "It is paused.", Next: command("resume")}
-	case MayKeepOrphans(p):
-		choice := "If they are no cache: " + command("keep") + ". To delete them: " + command("approve")
-		cause = api.Why{Text: sentence("It is waiting for approval: " + p.Reason), Next: choice}
 	case p.State != api.ReconciliationRunning:
-		cause = api.Why{Text: sentence("It is waiting for approval: " + p.Reason), Next: command("approve")}
+		cause = api.Why{Text: sentence("It is waiting for approval: " + p.Reason), Next: command("differences")}
 	case g == nil || g.Throttled == "" && g.Waiting == "":
 		return w
 	case g.Throttled != "":

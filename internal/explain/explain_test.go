@@ -88,7 +88,7 @@ func TestExplain_SaysWhatSinceWhenAndTheNextStep(t *testing.T) {
 		{Reconciliation(running(api.ReconciliationProgress{Waiting: "source_denied"})), half + " [MySQL refuses its account. > quiesce mapping grants -- -m]"},
 		{Reconciliation(running(api.ReconciliationProgress{Waiting: "unexpected_error"})), half + " [It is waiting: unexpected error. > Look at the leader's log.]"},
 		{Reconciliation(in(api.ReconciliationPaused, "")), half + " [It is paused. > quiesce reconciliation resume 4]"},
-		{Reconciliation(in("awaiting_approval", "too many")), half + " [It is waiting for approval: too many. > quiesce reconciliation approve 4]"},
+		{Reconciliation(in("awaiting_approval", "too many")), half + " [It is waiting for approval: too many. > quiesce reconciliation differences 4]"},
 		{Reconciliation(in(api.ReconciliationDone, "")), "Reconciliation 4 of -m is done: 10 rows, 1 difference. @20 > quiesce reconciliation show 4"},
 		{Reconciliation(in(api.ReconciliationFailed, "no table")), "Reconciliation 4 of -m has failed: no table. @20 > Remove the cause, then: quiesce cache repair --dry-run -- -m"},
 	} {

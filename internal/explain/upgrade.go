@@ -47,6 +47,10 @@ var unusedBelow = [...][]string{
 		"A rollout fails if an instance of the former release crashes, and a retry or a rollback may begin with a healthy instance.",
 		"A process that has died can become available while its lease lasts.",
 		"The leader has to estimate which transactions a draining instance has given up.",
+		"An adopted cache stops if a migration drops a column of its keys, changes its primary key, or changes whether its keys ignore case.",
+		"The repair after any migration may delete keys without a row that expire and look like cached rows.",
+		"After TRUNCATE or DROP PARTITION, a write-through cache can wait for an approval.",
+		"The leader does not check again whether the findings of a reconciliation still hold.",
 	},
 }
 

@@ -42,6 +42,11 @@ type Column struct {
 
 	// AnyInteger marks a key column that has, or has had, types of which none holds all values, such as INT and BIGINT UNSIGNED.
 	AnyInteger bool `json:"any_integer,omitempty"`
+
+	// Migrated marks all columns of an adopted cache whose specification no longer fits them: see adapt.go. Added marks those
+	// that the table did not have while it fitted.
+	Migrated bool `json:"migrated,omitempty"`
+	Added    bool `json:"added,omitempty"`
 }
 
 // integerBits holds the width of each integer type.

@@ -47,6 +47,8 @@ type Mapping struct {
 
 	formerFields []string // see Residue
 	formerTypes  []string
+
+	adaptation
 }
 
 // keyColumn is a column that is part of the keys.
@@ -64,6 +66,9 @@ type keyColumn struct {
 func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
+	}
+	if isMigrated(all) {
+		return compileAdapted(spec, revision, all)
 	}
 	// The caller keeps its own slices.
 	spec.PrimaryKey, spec.KeyColumns, spec.Columns = slices.Clone(spec.PrimaryKey), slices.Clone(spec.KeyColumns), slices.Clone(spec.Columns)

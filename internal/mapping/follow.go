@@ -12,6 +12,10 @@ type Followed struct {
 	Columns []Column // to use from now on
 	Changed string   // one sentence on why the mapping no longer fits and what to do; empty if it fits
 	Need    string   // why existing values may have changed although the mapping fits; empty if they have not
+
+	// These are only set by [Spec.Adapt].
+	Inactive  string // one sentence on the templates and tables that can no longer be followed
+	KeepsKeys bool   // each row certainly has the same keys as before
 }
 
 // Follow compares a table with the columns that the mapping knows. The mapping continues if every existing value keeps
@@ -19,6 +23,7 @@ type Followed struct {
 // lost values, and needs reconciliation. If it is part of the primary key, it keeps its old bounds, for events of
 // deleted rows.
 func (s Spec) Follow(was, now []Column) Followed {
+	now = spelledAs(was, now)
 	merged, needs := slices.Clone(now), []string(nil)
 	s.markMixedIntegers(merged, was)
 	for _, old := range was {
@@ -71,6 +76,26 @@ func (s Spec) Follow(was, now []Column) Followed {
 		}
 	}
 	return Followed{Columns: merged, Need: strings.Join(needs, "; ")}
+}
+
+// spelledAs returns columns with the names that they had before, where only the letter case differs. MySQL ignores that.
+func spelledAs(was, now []Column) []Column {
+	now = slices.Clone(now)
+	for i, c := range now {
+		if old, existed := sameColumn(was, c); existed {
+			now[i].Name = old.Name
+		}
+	}
+	return now
+}
+
+func sameColumn(among []Column, c Column) (Column, bool) {
+	for _, other := range among {
+		if other.Table == c.Table && strings.EqualFold(other.Name, c.Name) {
+			return other, true
+		}
+	}
+	return Column{}, false
 }
 
 // Covering returns known columns whose keys can also have the integers of another table.
@@ -292,6 +317,9 @@ func (s Spec) renamedIn(table string, was, now []Column) string {
 			}
 		}
 		return names
+	}
+	if isMigrated(was) {
+		was = beforeMigration(was, s.UsedColumns(table))
 	}
 	gone := lacking(was, now)
 	added := lacking(now, was)

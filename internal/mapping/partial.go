@@ -67,6 +67,7 @@ func (m *Mapping) EventKey(tuple []string) string {
 
 // Widened returns a tuple from before further key columns were added, with NoValue for these.
 func (m *Mapping) Widened(tuple []string) []string {
+	tuple = ActiveParts(m, tuple)
 	if m.partial && !slices.ContainsFunc(tuple, func(part string) bool { return part != NoValue }) {
 		tuple = nil // it stands for the whole table, whichever columns it had
 	}

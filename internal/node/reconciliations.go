@@ -1,7 +1,12 @@
 package node
 
 import (
+	"context"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/reconcile"
 )
 
@@ -24,4 +29,21 @@ func (v reconciliationsView) Agreement() []httpapi.Agreement {
 		out = append(out, httpapi.Agreement(a))
 	}
 	return out
+}
+
+// Orphans implements the optional part of httpapi.Reconciliations.
+func (p *present) Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.KeyCursor) (keys []api.Orphan, next fsm.KeyCursor, err error) {
+	w := p.use()
+	defer w.done()
+
+	found, next, err := w.reconciliations.task.Orphans(ctx, of, at)
+	for _, x := range found {
+		kind := orphan.KindOf(x.Value)
+		key := api.Orphan{Key: x.Key, Content: kind.Content}
+		if kind.Expires {
+			key.TTLMs = uint64(max(1, x.Value.TTLMillis))
+		}
+		keys = append(keys, key)
+	}
+	return keys, next, err
 }

@@ -44,7 +44,7 @@ type work struct {
 	outbox          outboxView
 	transactions    httpapi.Transactions
 	relays          httpapi.Relays
-	reconciliations httpapi.Reconciliations
+	reconciliations reconciliationsView
 	caches          *health.Task
 	failovers       *failover.Task
 

@@ -76,8 +76,10 @@ var actions = map[string]action{
 	"pause-reconciliation":  {"Pause", "", false, "The reconciliation is paused.", "reconciliation", wish("reconciliations", "pause")},
 	"resume-reconciliation": {"Resume", "", false, "The reconciliation continues.", "reconciliation", wish("reconciliations", "resume")},
 	"cancel-reconciliation": {"Cancel the reconciliation", "Reconciliation %s ends for good. Another one begins at the first row.", false, "The reconciliation is cancelled.", "reconciliation", wish("reconciliations", "cancel")},
-	"approve":               {"Approve", "Reconciliation %s may repair as many keys again, or remove all keys without a row that it has found.", false, "The reconciliation continues.", "reconciliation", wish("reconciliations", "approve")},
-	"keep-orphans": {"These keys are no cache", "The keys without a row stay, and reconciliation %s ends. If one of them caches a deleted row, it stays stale.",
+	"approve":               {"Approve", "Reconciliation %s may repair as many keys again.", false, "The reconciliation continues.", "reconciliation", wish("reconciliations", "approve")},
+	"delete-orphans": {"Delete the keys", "Reconciliation %s deletes the keys without a row from Redis. This cannot be undone.",
+		false, "The keys are being deleted.", "reconciliation", wish("reconciliations", "approve")},
+	"keep-orphans": {"Keep the keys", "The keys without a row stay, and reconciliation %s ends. If one of them caches a deleted row, it stays stale.",
 		false, "The keys stay.", "reconciliation",
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/reconciliations/" + segment(f.on) + "/approve", api.ApproveReconciliation{Keep: true}

@@ -52,6 +52,7 @@ var deeds = map[string]string{
 	"reconciliation.keep":         "Kept the keys without a row",
 	"reconciliation.approve":      "Approved a reconciliation",
 	"reconciliations.cancel":      "Cancelled a reconciliation",
+	"reconciliations.orphans":     "Listed the keys without a row",
 	"reconciliations.differences": "Read the differences of a reconciliation",
 	"reconciliations.pause":       "Paused a reconciliation",
 	"reconciliations.resume":      "Resumed a reconciliation",

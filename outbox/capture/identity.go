@@ -178,6 +178,7 @@ func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
 		if time.Since(s.verifiedAt) > verifiedWithin {
 			cause.Text = "table " + s.assignment.mappings[name].Table +
 				", or one that it depends on, was altered while the reader of the binary log was behind"
+			cause.KeepsRows = true // a doubt is no reason to delete keys without a row
 			cause = cmp.Or(s.unidentified[name], cause)
 		}
 		needs[name] = cause
@@ -186,7 +187,12 @@ func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
 	for name, cause := range b.Whole {
 		if needs[name].Text == "" || coversRestore(cause) {
 			needs[name] = cause
+			continue
 		}
+
+		doubt := needs[name]
+		doubt.KeepsRows = doubt.KeepsRows && cause.KeepsRows
+		needs[name] = doubt
 	}
 	return needs
 }

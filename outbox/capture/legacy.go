@@ -3,6 +3,7 @@ package capture
 import (
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // withLegacyFeatures completes the parts of a program that was written against an earlier release.
@@ -38,4 +39,10 @@ func (r *reader) storedIdentity(id identity) string {
 		id.others = ""
 	}
 	return id.String()
+}
+
+// approvesDeletions reports whether the keys of truncated rows may be deleted without a person. Earlier nodes would refuse the approval
+// that a retention job still sends afterwards.
+func (r *reader) approvesDeletions() bool {
+	return r.task.Level == nil || r.level >= mapping.LevelRecovery
 }

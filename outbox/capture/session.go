@@ -165,6 +165,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 	}
 
 	request.After = s.endedStream
+	request.Unwatched = s.loggedPosition == "" // this is the first session of the term
 	if err := s.beginShards(ctx, &request, gap != ""); err != nil {
 		return err
 	}
@@ -391,8 +392,9 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		m := s.assignment.mappings[name]
-		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(needs[name].Text), Routine: needs[name].Cascade,
-			Dropped: needs[name].Dropped, Surplus: needs[name].Surplus}
+		cause := needs[name]
+		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(cause.Text), Dropped: cause.Dropped, Surplus: cause.Surplus,
+			Routine: cause.Cascade || cause.Deletes && s.approvesDeletions(), KeepsRows: cause.KeepsRows}
 		if slices.Contains(identify, name) {
 			t.Captured = s.storedIdentity(s.identity(created, m))
 			s.identified[name] = time.Now()

@@ -18,7 +18,7 @@
 //
 // For a source, the task compares the histories (GTIDs). If a restarted or new server lacks commits of the old one, or
 // has no history, the source's mappings need reconciliation. After a restart of the same server, the reader of its binary log decides
-// for the mappings that it captures.
+// for the mappings that it captures, also under a new leader. See reboot.go for the same case in Redis.
 //
 // A load balancer leaves open connections with the former server, so only a new connection shows where an address leads.
 // After a planned switch, the leader reconnects as soon as the former primary answers as a replica (Redis), or with

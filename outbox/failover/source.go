@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -50,7 +51,8 @@ func (w *sourceWatch) look(ctx context.Context) {
 	}
 
 	replaced := known.Identity != "" && known.Identity != now.Server || life.Identity != "" && life.Identity != now.Life
-	cause, byCapture, ok := w.compare(call, replaced, now)
+	restarted := replaced && known.Identity == now.Server
+	cause, byCapture, ok := w.compare(call, replaced, restarted, now)
 	if !ok {
 		return
 	}
@@ -66,7 +68,6 @@ func (w *sourceWatch) look(ctx context.Context) {
 
 	// GTIDs show only the loss of commits that somebody has seen. Neither does a clean shutdown prove anything after a pause: the server
 	// may have run in between, and then have been restored from a snapshot of that shutdown.
-	restarted := replaced && known.Identity == now.Server
 	if restarted && cause == "" && !w.pausedAt.IsZero() {
 		cause = "the MySQL server was restarted while its binary log was not being read, so it is unknown which commits it lacks"
 	}
@@ -134,8 +135,14 @@ func (w *sourceWatch) doubtHistory(ctx context.Context) bool {
 
 // compare returns why the source's mappings need reconciliation. byCapture means that capture will find any loss.
 // ok is false if the server did not answer.
-func (w *sourceWatch) compare(ctx context.Context, replaced bool, now mysql.Position) (cause string, byCapture, ok bool) {
+func (w *sourceWatch) compare(ctx context.Context, replaced, restarted bool, now mysql.Position) (cause string, byCapture, ok bool) {
+	var position string
+	w.task.Log.View(func(s *fsm.State) { position = s.LogPosition(w.name) })
+
 	switch {
+	case w.last == nil && restarted && w.task.CapturedSince != nil && binlog.ShowsCrashes(position):
+		// The position of capture has outlived the former leader, and the log from there on shows how the server has stopped.
+		return "", true, true
 	case w.last == nil && replaced:
 		return "the MySQL server was restarted or replaced, and this leader did not see the one before", false, true
 	case w.last == nil:

@@ -28,6 +28,11 @@ type targetWatch struct {
 	target Target
 	judge
 	watermarks
+
+	// These are for reboots.
+	inherited uint64 // see lastWritten; from the beginning of this run
+	looks     int
+	marked    []string // the keys of the markers
 }
 
 func newTargetWatch(t *Task, name string) *targetWatch {
@@ -40,6 +45,7 @@ func (w *targetWatch) serve(ctx context.Context) {
 	ticker := time.NewTicker(w.task.config.Every)
 	defer ticker.Stop()
 
+	w.task.Log.View(func(s *fsm.State) { w.inherited = lastWritten(s) })
 	w.look(ctx)
 	for ctx.Err() == nil {
 		select {
@@ -58,6 +64,7 @@ func (w *targetWatch) serve(ctx context.Context) {
 // leaves the evidence to the next one.
 func (w *targetWatch) look(ctx context.Context) {
 	asked := time.Now()
+	w.looks++
 	w.markers = nil // nothing is published after a look that has failed
 	known, used := w.task.named(fsm.ServerTarget, w.name)
 	markerRecord, _ := w.task.named(fsm.ServerTarget, w.name+markersSuffix)
@@ -92,7 +99,7 @@ func (w *targetWatch) look(ctx context.Context) {
 		return
 	}
 
-	w.task.Log.View(func(s *fsm.State) { seen.written = lastWritten(s) })
+	seen.written = w.writtenBeforeRestart(id)
 	w.task.noteHeadroom(w.name, id)
 	lost := w.lossOf(seen)
 	if !w.repair(ctx, known, id, lost) {
@@ -102,6 +109,7 @@ func (w *targetWatch) look(ctx context.Context) {
 	w.previous, w.lookedAt = id, asked
 
 	keys, unwritten := w.mark(ctx, markerStore, seen, now)
+	w.marked = keys
 	if !w.task.observe(ctx, markerRecord, strings.Join(keys, " "), "") {
 		return
 	}

@@ -104,6 +104,8 @@ type Task struct {
 	addresses map[serverName]*address // does not change after New
 	sightings
 	alone standalone
+
+	lastWatches []*targetWatch // of the last run
 }
 
 // New checks the configuration; the error wraps [ErrConfig].
@@ -133,8 +135,11 @@ func (t *Task) Run(ctx context.Context) error {
 	watch := func(look func(context.Context), nudged <-chan struct{}) {
 		watches.Go(func() { leader.Every(ctx, t.config.Every, nudged, look) })
 	}
+	t.lastWatches = nil
 	for name := range t.Targets {
-		watches.Go(func() { newTargetWatch(t, name).serve(ctx) })
+		w := newTargetWatch(t, name)
+		t.lastWatches = append(t.lastWatches, w)
+		watches.Go(func() { w.serve(ctx) })
 	}
 	for name, source := range t.Sources {
 		watch((&sourceWatch{task: t, name: name, source: source}).look, t.nudges[serverName{fsm.ServerSource, name}])

@@ -117,7 +117,7 @@ func (s *Scout) due(target string) (due []fsm.Mapping) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for name, known := range s.found {
-			if m, _ := state.Mapping(name); m.Revision != known.revision {
+			if m, _ := state.Mapping(name); m.Revision != known.revision || m.Inactive != known.inactive {
 				delete(s.found, name)
 				delete(s.spelled, name)
 			}
@@ -136,6 +136,7 @@ func (s *Scout) look(ctx context.Context, target *rediscache.Target, m fsm.Mappi
 	s.mu.Lock()
 	known := s.found[m.Name]
 	s.mu.Unlock()
+	known.inactive = m.Inactive
 	known.revision, known.due = m.Revision, time.Now().Add(rescoutEvery)
 	if rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns); err == nil && rule.Spec().ReadersFill() {
 		known = s.search(ctx, target, m, rule, known)
@@ -149,11 +150,11 @@ func (s *Scout) look(ctx context.Context, target *rediscache.Target, m fsm.Mappi
 func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, known sighting) sighting {
 	spec, began := rule.Spec(), time.Now()
 	known.seen = slices.Clone(known.seen)
-	if known.seen == nil {
+	if len(known.seen) != len(spec.Templates()) {
 		known.seen = s.seenAtFirst(m, spec)
 	}
 	known.counts = slices.Clone(known.counts)
-	if known.counts == nil {
+	if len(known.counts) != len(spec.Templates()) {
 		known.counts = make([]Tally, len(spec.Templates()))
 	}
 

@@ -13,6 +13,7 @@ import (
 // sighting is what the Scout knows about one revision of a mapping.
 type sighting struct {
 	revision uint64
+	inactive string      // see fsm.Mapping; the templates are numbered without those
 	due      time.Time   // of the next scan
 	seen     []time.Time // when each template last had a key
 	constant []int       // the templates without a column

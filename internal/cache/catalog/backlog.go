@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"slices"
+
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -9,6 +11,7 @@ import (
 const (
 	causeOtherKeyColumns = "its table or its key columns have changed, so pending changes may be lost"
 	causeOtherWay        = "it no longer follows the binary log, so the changes that had not been read are lost"
+	causeReactivated     = "some of its keys were not invalidated after a migration"
 )
 
 // backlogOf returns what becomes of the unfinished work of a mapping if a planned mapping replaces it.
@@ -33,9 +36,17 @@ func (m Mappings) backlogOf(present fsm.Mapping, planned *mapping.Mapping) (b fs
 		b.Need = causeOtherKeyColumns
 	} else if was.Way == mapping.WayBinlog && is.Way != mapping.WayBinlog {
 		b.Need = causeOtherWay
+	} else if present.Inactive != "" && followsMore(is, former.Spec()) {
+		b.Need = causeReactivated
 	}
 	if was.Target == is.Target {
 		b.Miss = health.InheritedMiss(present)
 	}
 	return b
+}
+
+// followsMore reports whether a specification has a template or a joined table that another one lacks.
+func followsMore(is, was mapping.Spec) bool {
+	isNew := func(template string) bool { return !slices.Contains(was.Templates(), template) }
+	return slices.ContainsFunc(is.Templates(), isNew) || len(is.Lists()) > len(was.Lists())
 }

@@ -44,8 +44,14 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 		e = widened(rule, e)
 	}
 
+	// An application goes on reporting the keys that the specification has declared.
+	isByPrimaryKey := rule.KeyIsPrimary()
+	if rule.IsAdapted() {
+		isByPrimaryKey = len(e.Old) == 0
+	}
+
 	now := namedKey{"new_key", e.New}
-	if rule.KeyIsPrimary() && len(e.New) == 0 {
+	if isByPrimaryKey && len(e.New) == 0 {
 		now = namedKey{"pk", e.PK}
 	}
 	if len(e.Old) == 0 && len(now.raw) == 0 {
@@ -95,6 +101,7 @@ func (k namedKey) canonical(rule *mapping.Mapping) (string, error) {
 	if len(k.raw) == 0 {
 		return "", nil
 	}
+	k.raw = mapping.ActiveParts(rule, k.raw)
 	tuple, err := rule.Tuple(k.raw)
 	if err != nil {
 		tuple = rule.UsableTuple(k.raw)

@@ -258,6 +258,14 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 	c.log.View(func(s *fsm.State) { shards = s.Shards(record.Name) })
 	fit := c.shards.Judge(ctx, spec, was, shards, record.Misfits)
 	c.renamed.Store(record.Name, fit.Renamed)
+
+	// An adopted cache adapts when the migration has reached all shards. Until then, each that has the key columns is invalidated.
+	if fit.Uniform != nil {
+		if adapted := spec.Adapt(was, fit.Uniform, c.level()); adapted.Changed == "" {
+			fit.Followed, fit.Misfits = adapted, nil
+		}
+	}
+
 	columns, err := json.Marshal(fit.Columns)
 	if err != nil {
 		return nil, err
@@ -269,7 +277,9 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 	found := new(observe.Shards(record, columns, fit.Misfits))
 	if !sameColumns && fit.Need != "" {
 		found.Need = text.Clip("the tables changed: "+fit.Need, fsm.ErrorBytesMax)
+		found.KeepsRows = fit.KeepsKeys && fit.Inactive == "" // the rows of a shard without a key column were not read
 	}
+	found.Inactive = text.Clip(fit.Inactive, fsm.ErrorBytesMax)
 	return found, nil
 }
 

@@ -116,7 +116,7 @@ func (c *TableChecks) urgent(m fsm.Mapping) bool {
 	defer c.mu.Unlock()
 	seen := c.seen[m.Name]
 	unchecked := seen.Checked != seen.tried
-	inDoubt := m.Changed != "" || seen.Fault != "" || unchecked
+	inDoubt := m.Changed != "" || m.Inactive != "" || seen.Fault != "" || unchecked
 	retryDue := time.Since(seen.tried) >= tempo.Of(tablesCheckedAgain)
 	return seen.wanted || seen.index != m.Index || inDoubt && retryDue
 }
@@ -203,6 +203,8 @@ func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now
 	switch {
 	case now.Changed != "" && now.Changed != record.Changed:
 		c.logger.Warn("a mapping does not match its table any more; its events wait", "mapping", record.Name, "reason", now.Changed)
+	case now.Inactive != "" && now.Inactive != record.Inactive:
+		c.logger.Warn("some keys of an adopted cache are no longer invalidated", "mapping", record.Name, "reason", now.Inactive)
 	case record.Changed != "" && now.Changed == "":
 		c.logger.Info("a mapping matches its table again", "mapping", record.Name)
 	case now.Index != record.Index:
@@ -227,11 +229,11 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 	if record.Sharded() {
 		return c.compareShards(ctx, record, spec, was)
 	}
-	is, err := source.ColumnsOf(ctx, spec)
+	is, err := presentColumns(ctx, source, spec)
 	followed := mapping.Followed{Columns: was, Changed: spec.TableGone()}
 	switch {
 	case err == nil:
-		followed = spec.Follow(was, is)
+		followed = spec.Adapt(was, is, c.level())
 		c.renamed.Store(record.Name, spec.RenamedColumn(was, is))
 	case !errors.Is(err, mysql.ErrTableChanged):
 		return nil, err
@@ -246,8 +248,38 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 	found := &fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Columns: columns, Changed: text.Clip(followed.Changed, fsm.ErrorBytesMax)}
 	if found.Need = found.Changed; found.Changed == "" && followed.Need != "" {
 		found.Need = text.Clip("the table changed: "+followed.Need, fsm.ErrorBytesMax)
+		found.KeepsRows = followed.KeepsKeys && spec.Way == mapping.WayBinlog // capture judges what else the migration has done
 	}
+	found.Inactive = text.Clip(followed.Inactive, fsm.ErrorBytesMax)
 	return found, nil
+}
+
+// level returns the level of the log that all nodes can follow.
+func (c *TableChecks) level() int {
+	if level := leader.LevelOf(c.log); level != nil {
+		return level()
+	}
+	return fsm.Level
+}
+
+// presentColumns returns the columns of a mapping's tables. An adopted cache can do without a joined table that is gone.
+func presentColumns(ctx context.Context, source checkedTable, spec mapping.Spec) ([]mapping.Column, error) {
+	all, err := source.ColumnsOf(ctx, spec)
+	if !errors.Is(err, mysql.ErrTableChanged) || spec.Mode != mapping.Invalidate {
+		return all, err
+	}
+
+	if all, err = source.ColumnsOf(ctx, mapping.Spec{Database: spec.Database, Table: spec.Table}); err != nil {
+		return nil, err
+	}
+	for _, table := range slices.Compact(slices.Sorted(slices.Values(spec.Tables()[1:]))) {
+		own, err := source.ColumnsOf(ctx, mapping.Spec{Database: spec.Database, Table: table})
+		if err != nil && !errors.Is(err, mysql.ErrTableChanged) {
+			return nil, err
+		}
+		all = append(all, spec.Embedded(table, own)...)
+	}
+	return all, nil
 }
 
 // findings returns what a check of a mapping reports about its table and triggers, besides the specification.

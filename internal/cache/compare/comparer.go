@@ -71,6 +71,8 @@ type Comparer struct {
 	rules
 	keysOnly func() *mapping.Mapping // for reading whether rows exist
 	rowBytes atomic.Int64            // the average of the rows that were compared last; 0 before the first
+
+	seeksOrphans bool
 }
 
 // New returns a comparer, and reads nothing.
@@ -84,7 +86,10 @@ func New(parts Parts) *Comparer {
 }
 
 // SetOccasion says why the keys without a row are examined. Until then, no change counts as missed.
-func (c *Comparer) SetOccasion(occasion orphan.Occasion) { c.occasion = occasion }
+func (c *Comparer) SetOccasion(occasion orphan.Occasion) {
+	c.occasion = occasion
+	c.seeksOrphans = true
+}
 
 // Ref returns the name under which the state knows a row.
 func (c *Comparer) Ref(tuple []string) fsm.RowRef {
@@ -204,8 +209,8 @@ func (c *Comparer) readKeys(ctx context.Context, keys []string) ([]mapping.Actua
 	spec := c.Mapping.Spec()
 	kind := spec.Encoding.Type()
 	anyExpiry := spec.ReadersFill() && spec.TTLMillis == 0 && spec.NegativeTTLMillis == 0
-	anyExpiry = anyExpiry && c.occasion != orphan.MissedChanges // the fate of an orphan then depends on its expiry
-	likelyAbsent := c.Fill && c.Mapping.LeaderWritesAlone()     // the accounts of other mappings need not have EXISTS
+	anyExpiry = anyExpiry && !c.seeksOrphans                // their fate depends on their expiry, and a person is shown it
+	likelyAbsent := c.Fill && c.Mapping.LeaderWritesAlone() // the accounts of other mappings need not have EXISTS
 
 	values := make([]mapping.Actual, 0, len(keys))
 	for batch := range slices.Chunk(keys, keysAtOnce) {

@@ -17,6 +17,19 @@ import (
 // comparesValues reports whether such a cache has values to compare. A migration may have dropped their columns.
 func (f *Facts) comparesValues() bool { return len(f.Spec.Compare) > 0 && !f.Spots.NoValues }
 
+// inactive returns that a migration has made a part of the cache unusable. The application may still read those keys.
+func (f *Facts) inactive() *finding {
+	if f.Mapping.Inactive == "" {
+		return nil
+	}
+
+	why := f.Mapping.Inactive + ", because a column or table is gone or has an unusable type. Its other keys are still invalidated"
+	if f.Way.Renamed != "" {
+		return unknown(api.CacheTableChanged, why+". The column seems to have been renamed", f.refitCommand())
+	}
+	return unknown(api.CacheTableChanged, why+". Correct or remove that part in the cache's file and apply it, or change the table back", "quiesce export")
+}
+
 // relapsed returns that repairs have not helped.
 func (f *Facts) relapsed() *finding {
 	columns := f.Spots.Relapsed

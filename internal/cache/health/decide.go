@@ -44,7 +44,7 @@ func Decide(f *Facts) Decision {
 	}
 
 	// The status shows only one finding, so this order is their priority.
-	first := cmp.Or(obstacles.missed, spotted, late, f.surplus(repair), f.relapsed(), f.doubt(), f.unsettled(), f.unmatched(), f.unspotted(),
+	first := cmp.Or(obstacles.missed, f.inactive(), spotted, late, f.surplus(repair), f.relapsed(), f.doubt(), f.unsettled(), f.unmatched(), f.unspotted(),
 		obstacles.first(), f.notCurrent())
 	if first != nil {
 		status.State = first.state
@@ -91,11 +91,8 @@ func (f *Facts) withReconciliation(found *finding) *finding {
 	case p.AwaitsPerson():
 		found.state = api.CacheDifferent
 		found.reason = api.CacheAwaitsApproval
-		found.why += "; " + p.Reason
-		if f.asksAboutOrphans() {
-			found.why += fmt.Sprintf(". If such keys are no cache, run quiesce reconciliation keep %d; an approval deletes them", p.ID)
-		}
-		found.next = fmt.Sprint("quiesce reconciliation approve ", p.ID)
+		found.why += "; " + p.Reason + ". " + f.choices()
+		found.next = fmt.Sprint("quiesce reconciliation differences ", p.ID) // an approval cannot be undone
 		return found
 	case p.State == fsm.ReconciliationPaused:
 		found.state = api.CacheUnknown

@@ -16,7 +16,8 @@ type obstacles struct {
 
 // obstacles needs only the facts of [Task.basicFacts]. The repair affects only the explanation.
 func (f *Facts) obstacles(repair Repair) obstacles {
-	return obstacles{missed: f.missedChanges(repair), paused: f.paused(), wrongKeys: f.wrongKeys(), outOfMemory: f.outOfMemory()}
+	return obstacles{missed: f.missedChanges(repair), paused: f.paused(), wrongKeys: cmp.Or(f.inactive(), f.wrongKeys()),
+		outOfMemory: f.outOfMemory()}
 }
 
 // blocking returns why changes do not reach Redis, or nil.

@@ -23,10 +23,9 @@ func OccasionOf(s *fsm.State, p fsm.Reconciliation) orphan.Occasion {
 func NextOccasion(s *fsm.State, name string) orphan.Occasion {
 	m, _ := s.Mapping(name)
 	need, needed := s.NeedOf(name)
-	lostNoRow := need.Surplus || need.OnlyNewShards || need.FillOptions.RowsOnly
 
 	switch {
-	case needed && !lostNoRow && need.Cause != codeOrphansLeft, m.Miss != nil && !hasOrphansLeft(m):
+	case needed && !need.LostNoRow() && need.Cause != codeOrphansLeft, m.Miss != nil && !hasOrphansLeft(m):
 		return orphan.MissedChanges
 	case need.Cause == codeOrphansLeft, hasOrphansLeft(m):
 		// An earlier release or revision has counted the keys, and nobody knows whether they ever had rows.
@@ -48,7 +47,7 @@ func (f *Facts) asksAboutOrphans() bool {
 // keptNote returns a note on the keys without a row that have stayed, or "".
 func (f *Facts) keptNote() string {
 	if f.Spots.Kept != "" && NextOccasion(f.State, f.Mapping.Name) == orphan.Routine {
-		return "Redis has keys without a row, such as " + orphan.Example(f.Spots.Kept) + ", which stay because no change was missed"
+		return "Redis has keys without a row, such as " + orphan.Example(f.Spots.Kept) + ", which stay because no deletion was missed"
 	}
 	if f.Mapping.Compared == nil {
 		return ""
@@ -59,4 +58,16 @@ func (f *Facts) keptNote() string {
 		return ""
 	}
 	return fmt.Sprintf("reconciliation %d has kept %s", last.ID, orphan.Group{Keys: last.Decided.Kept})
+}
+
+// choices returns the answers that a person can give to the reconciliation that awaits approval.
+func (f *Facts) choices() string {
+	format := "After you have looked at the differences, quiesce reconciliation approve %d continues the repair"
+	if f.Unfinished.ApprovalFor == fsm.ApproveOrphans {
+		format = "After you have looked at the keys, quiesce reconciliation approve %d deletes them"
+	}
+	if f.asksAboutOrphans() {
+		format += ", and quiesce reconciliation keep %[1]d keeps them"
+	}
+	return fmt.Sprintf(format, f.Unfinished.ID)
 }

@@ -303,7 +303,7 @@ func (f *Facts) compared() *finding {
 // failedSince returns the last failure of a reconciliation of the whole table that has a higher id than the given one.
 func (f *Facts) failedSince(id uint64) (found *finding) {
 	f.State.Reconciliations(id+1, func(p fsm.Reconciliation) bool {
-		if p.Mapping == f.Mapping.Name && p.State == fsm.ReconciliationFailed && isWhole(p) {
+		if p.Mapping == f.Mapping.Name && p.State == fsm.ReconciliationFailed && isWhole(p) && !p.Recheck {
 			why := fmt.Sprintf("reconciliation %d could not compare the table: %s", p.ID, p.Reason)
 			found = unknown(api.CacheComparisonFailed, why, f.repairCommand())
 		}

@@ -56,6 +56,8 @@ type Repairer struct {
 
 	awaitedFill uint64    // the newest fill that has waited for its changes to arrive
 	eagerUntil  time.Time // until when it is looked at more often
+
+	rechecks rechecks
 }
 
 // starts describes the reconciliations that this leader has started for one mapping.
@@ -125,6 +127,8 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 			r.noteStart(start.Mapping, result, err)
 		}
 	}
+
+	r.recheckIfDue(ctx)
 	return waiting
 }
 
@@ -204,6 +208,10 @@ func newView(s *fsm.State, now uint64) view {
 func runsOf(s *fsm.State) runs {
 	all := runs{unfinished: map[string]fsm.Reconciliation{}, abandoned: map[string]fsm.Reconciliation{}}
 	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
+		if p.Recheck { // it is no finding, and holds nothing up
+			return true
+		}
+
 		switch p.State {
 		case fsm.ReconciliationRunning, fsm.ReconciliationPaused, fsm.ReconciliationAwaitingApproval:
 			all.unfinished[p.Mapping] = p

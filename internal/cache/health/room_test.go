@@ -26,7 +26,7 @@ func TestStatus_LackOfRoomHidesNoWrongOrLateKey(t *testing.T) {
 			s.observe(func() { s.spots = spot.Report{Wrong: true, Example: &spot.Example{Class: spot.ClassOrphan}} })
 		}},
 		{api.CacheKeysDiffer, "cache repair", func(s *story) { s.compare(fsm.ReconciliationDryRun, 2) }},
-		{api.CacheAwaitsApproval, "reconciliation approve", func(s *story) {
+		{api.CacheAwaitsApproval, "reconciliation differences", func(s *story) {
 			s.askForApproval(s.start(fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Orphans: true}))
 		}},
 		{api.CacheDeadLetters, "dead replay", func(s *story) { s.bury() }},

@@ -32,7 +32,7 @@ type Occasion int
 
 // The occasions.
 const (
-	Routine       Occasion = iota // no change was missed
+	Routine       Occasion = iota // no deletion of a row can have been missed
 	MissedChanges                 // the leader repairs a cache that may have missed the deletion of a row
 	ManualRepair                  // a person repairs the cache, and can be asked
 )

@@ -27,6 +27,9 @@ func (d *checking) check(ctx context.Context) (err error) {
 	knowsColumns := slices.Equal(known.Columns, d.plan.Excluded) && slices.Equal(known.Absent, d.plan.ExcludedAbsent)
 	knowsAmendments := sameSet(known.Tables, d.plan.ExcludedTables) && slices.Equal(known.Renamed, d.plan.Renamed)
 	d.plan.Remembers = (!knowsColumns || !knowsAmendments) && d.canRemember()
+	if err := d.compareNewColumns(ctx); err != nil {
+		return err
+	}
 
 	d.planSchedule()
 	asksForWork := d.refill || d.takeOver || d.plan.Schedules || d.plan.Unschedules
@@ -233,7 +236,7 @@ func (d *checking) isUnfinished() bool {
 	neverFilled := d.spec.HasValues() && d.record.Compared == nil && !needed
 	fillWaits := needed && need.Fill != 0 && need.Reconciliation == 0
 	lacksTriggers := d.spec.Way == mapping.WayTrigger && (fillWaits || d.Tables.Way(d.record).Fault != "")
-	return neverFilled || lacksTriggers || d.record.Changed != "" || len(d.record.Misfits) > 0
+	return neverFilled || lacksTriggers || d.record.Changed != "" || d.record.Inactive != "" || len(d.record.Misfits) > 0
 }
 
 // planSchedule adds or removes the usual schedule. Any other one stays.

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -59,6 +60,9 @@ func (d *draft) adoptedMapping() (*mapping.Mapping, error) {
 	return mapping.Compile(spec, 0, columnsOf(d.table))
 }
 
+// columnInBraces matches the syntax of a template. A key may have such a text as a hash tag, so it is no error in a pattern.
+var columnInBraces = regexp.MustCompile(`\{[\pL_][\pL\d_:|]*\}`)
+
 // doubtKeep warns of the patterns under keep that probably protect nothing.
 func (d *draft) doubtKeep() {
 	for _, pattern := range d.spec.Keep {
@@ -74,6 +78,12 @@ func (d *draft) doubtKeep() {
 			d.caution("keep does not protect %s, because each change deletes all keys under a prefix", pattern)
 		case !slices.ContainsFunc(d.spec.Templates(), beginsAlike):
 			d.caution("the pattern %s under keep fits no template of the cache, so it has no effect", pattern)
+		case columnInBraces.MatchString(pattern):
+			d.caution("the pattern %s under keep matches only keys with these very braces; for any text in their place, write %s",
+				pattern, columnInBraces.ReplaceAllString(pattern, "*"))
+		case strings.Contains(pattern, ","):
+			d.caution("%s under keep is one pattern with a comma; for several, write --keep %s, or a list in a file",
+				pattern, strings.ReplaceAll(pattern, ",", " --keep "))
 		case strings.ContainsAny(pattern, "?["):
 			d.caution("in the pattern %s under keep, ? and [ are plain characters; only * stands for other text", pattern)
 		}

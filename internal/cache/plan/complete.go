@@ -78,6 +78,7 @@ func (d *draft) keepFindings() {
 		}
 	case d.declaresValues:
 	case d.sameKeys():
+		d.guessesValues = true
 		d.declaresValues = !d.changesZone()
 		d.keepValues(d.old.Compare)
 	case d.adopt && d.old.Target == s.Target && len(d.remaining(d.old.Templates())) > 0:

@@ -29,6 +29,7 @@ type draft struct {
 	keepsColumns     bool // its columns are those of the present cache
 	keepsFindings    bool // what was found in Redis stays for as long as the keys do
 	declaresValues   bool // an adoption must not guess what the keys hold
+	guessesValues    bool // the compared columns come from an earlier look at Redis
 	declaresType     bool // on_wrong_type is the user's own
 	declaresSchedule bool // also that of a cache that exists
 	outlivesColumns  bool // it is written once, and may exclude a column before or after its time

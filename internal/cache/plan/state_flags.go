@@ -22,6 +22,7 @@ func (d *stating) stateFlags(ctx context.Context) error {
 	}
 
 	d.spec = present
+	d.guessesValues = d.adopt && d.record.File == ""
 	s := &d.spec
 	if err := d.takeMode(); err != nil {
 		return err
@@ -219,7 +220,7 @@ func (d *stating) newColumns(ctx context.Context, table string, names []string) 
 	var former []mapping.Column
 	isRecorded := table == d.spec.Table || d.spec.HasParent(table)
 	m := d.stored(d.name)
-	hasFormerColumns := m.Changed != "" || len(m.Misfits) > 0 || !d.sameTable()
+	hasFormerColumns := m.Changed != "" || m.Inactive != "" || len(m.Misfits) > 0 || !d.sameTable()
 	if isRecorded && hasFormerColumns {
 		_ = json.Unmarshal(m.Columns, &former) // without them, more columns count as new
 	}
@@ -229,7 +230,7 @@ func (d *stating) newColumns(ctx context.Context, table string, names []string) 
 	}
 	used := d.spec.UsedColumns(table)
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		known := slices.ContainsFunc(former, func(c mapping.Column) bool { return c.Table == owner && c.Name == name })
+		known := slices.ContainsFunc(former, func(c mapping.Column) bool { return c.Table == owner && c.Name == name && !c.Added })
 		return known || slices.Contains(used, name)
 	})
 }

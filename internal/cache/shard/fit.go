@@ -22,6 +22,8 @@ type Fit struct {
 	mapping.Followed // Changed is never set, because the shards that fit go on
 	Misfits          []fsm.Misfit
 	Renamed          string // see [mapping.Spec.RenamedColumn]
+
+	Uniform []mapping.Column // the columns of the shards, if all are InnoDB tables of one shape
 }
 
 // ByShape groups shards by their shapes, the most frequent one first. It leaves out those that cannot be seen.
@@ -48,7 +50,8 @@ func ByShape(shards []fsm.Shard) (groups [][]fsm.Shard) {
 func (s Servers) Judge(ctx context.Context, spec mapping.Spec, was []mapping.Column, shards []fsm.Shard, before []fsm.Misfit) Fit {
 	fit := Fit{Followed: mapping.Followed{Columns: was}}
 	var fitting [][]mapping.Column
-	for _, alike := range ByShape(shards) {
+	groups := ByShape(shards)
+	for _, alike := range groups {
 		shape := alike[0].Shape
 		columns, known := s.columnsOf(ctx, alike)
 		why := ""
@@ -59,6 +62,9 @@ func (s Servers) Judge(ctx context.Context, spec mapping.Spec, was []mapping.Col
 			why = fsm.Mapping{Misfits: before}.WhyMisfit(alike[0])
 		default:
 			why = strings.TrimPrefix(spec.Follow(was, columns).Changed, "the table changed: ")
+			if len(groups) == 1 {
+				fit.Uniform = columns
+			}
 		}
 
 		if why != "" && len(fit.Misfits) < fsm.MisfitsMax {
@@ -72,7 +78,7 @@ func (s Servers) Judge(ctx context.Context, spec mapping.Spec, was []mapping.Col
 	}
 	slices.SortFunc(fit.Misfits, func(a, b fsm.Misfit) int { return cmp.Compare(a.Shape, b.Shape) })
 
-	if len(ByShape(shards)) == 1 && len(fitting) == 1 {
+	if len(groups) == 1 && len(fitting) == 1 {
 		fit.Followed = spec.Follow(was, fitting[0])
 	} else {
 		fit.Columns = widest(spec, was, fitting)

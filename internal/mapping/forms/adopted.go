@@ -160,12 +160,15 @@ func shownNames(members map[string]value) (names []string) {
 
 var placeholders = []string{"", `""`, "*", "-", "null", "nil", "none", "{}", "[]", "n;"}
 
+// serializedNils has nil in Python's pickle of each protocol, in Ruby's Marshal and in MessagePack.
+var serializedNils = []string{"N.", "\x80\x02N.", "\x80\x03N.", "\x80\x04N.", "\x80\x05N.", "\x04\x080", "\xc0"}
+
 // IsPlaceholder reports whether a value is one of those by which applications cache that there is no row.
 func IsPlaceholder(actual mapping.Actual) bool {
 	if actual.Type != mapping.TypeString || len(actual.Value) > len("null") {
 		return false
 	}
-	return slices.Contains(placeholders, strings.ToLower(string(Unpacked(actual.Value))))
+	return slices.Contains(serializedNils, string(actual.Value)) || slices.Contains(placeholders, strings.ToLower(string(Unpacked(actual.Value))))
 }
 
 // compareAbsent judges a column without a member. Libraries leave out NULL, and some also zero and the empty text.
@@ -287,7 +290,11 @@ func isRounded(c mapping.Column, stored, cached string) bool {
 	const shortest, allDigits = -1, 17 // the second is PHP's with serialize_precision=17, and C's with %.17g
 	printsAs := func(x float64, digits int) bool { return sameDecimal(strconv.FormatFloat(x, 'g', digits, 64), cached) }
 	roundsTo := func(x float64) bool { return printsAs(x, shortest) || printsAs(x, allDigits) }
-	return roundsTo(exact) || c.Kind != mapping.KindInteger && roundsTo(float64(float32(exact)))
+
+	// 32 bits cannot tell 1000000.01 from 1000000.00. So they explain a number only if the column could never have held it.
+	_, fraction, _ := strings.Cut(cached, ".")
+	mayBeFormerValue := c.Kind == mapping.KindInteger || c.Kind == mapping.KindDecimal && len(fraction) <= c.Scale
+	return roundsTo(exact) || !mayBeFormerValue && roundsTo(float64(float32(exact)))
 }
 
 func isTime(c mapping.Column) bool {

@@ -1,0 +1,70 @@
+package compare
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+)
+
+// Orphan is a key without a row, with its value.
+type Orphan struct {
+	Key   string
+	Value mapping.Actual
+}
+
+// OrphansAmong returns those of some keys that exist, have no row, and may belong to the cache. It waits for no confirmation, so a row
+// may just have been deleted.
+func (c *Comparer) OrphansAmong(ctx context.Context, keys []string) (found []Orphan, err error) {
+	var candidates []*Suspect
+	for _, key := range keys {
+		if tuple, fits := c.Mapping.Parse(key); fits {
+			candidates = append(candidates, &Suspect{Key: key, Tuple: tuple, Ref: c.Ref(tuple)})
+		}
+	}
+
+	for batch := range slices.Chunk(candidates, mysql.BatchRowsMax) {
+		readings, err := c.readWithoutRow(ctx, batch)
+		if err == nil {
+			err = c.spareOthers(ctx, readings)
+		}
+		if err != nil {
+			return nil, err
+		}
+
+		for _, r := range readings {
+			if r.lacksRow() {
+				found = append(found, Orphan{Key: r.Key, Value: r.Held()})
+			}
+		}
+	}
+	return found, nil
+}
+
+// readWithoutRow returns a reading of each candidate whose row is missing.
+func (c *Comparer) readWithoutRow(ctx context.Context, candidates []*Suspect) ([]*Reading, error) {
+	rows, err := c.ReadRows(ctx, c.keysOnly(), tuplesOf(candidates))
+	if err != nil {
+		return nil, err
+	}
+	candidates = slices.DeleteFunc(candidates, func(s *Suspect) bool { return !c.IsOrphan(s.Key, rows[s.Ref.PK]) })
+
+	keys := make([]string, len(candidates))
+	for i, s := range candidates {
+		keys[i] = s.Key
+	}
+	values, err := c.readKeys(ctx, keys)
+	if err != nil {
+		return nil, err
+	}
+
+	readings := make([]*Reading, len(candidates))
+	for i, s := range candidates {
+		readings[i] = &Reading{}
+		if readings[i].Result, err = c.compareWithoutRow(s.Tuple, keys[i:i+1], values[i:i+1]); err != nil {
+			return nil, err
+		}
+	}
+	return readings, nil
+}

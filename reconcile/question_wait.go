@@ -1,0 +1,176 @@
+package reconcile
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/compare"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+// A question about keys without a row ends by itself when each of them has been seen to be gone, or to have a row. A key that appears
+// later cannot have missed a change, so visitors who keep creating others do not prolong it. A key whose expiry is extended stays.
+//
+// The reconciliation remembers the names of the keys. If they are too many, or a former leader has asked, it goes through Redis once more,
+// and awaits one batch after another. So a question costs at most one further scan in each term, however long it lasts.
+
+const (
+	recheckEveryMin = 2 * time.Second
+	recheckEveryMax = 30 * time.Second
+	recheckRest     = 20 // a pause lasts at least this many times as long as the reading before it
+
+	orphanPageKeys   = 1_000
+	orphanPageWithin = 500 * time.Millisecond
+	orphanScanRate   = 20_000 // keys that Redis examines in a second, when nobody waits for the result
+)
+
+func asksAboutOrphans(p fsm.Reconciliation) bool {
+	return p.ApprovalFor == fsm.ApproveOrphans && p.AwaitsPerson()
+}
+
+// awaitOrphans ends a question when its keys are gone. keys is nil if they are not known. It returns when ctx ends at the latest.
+func (t *Task) awaitOrphans(ctx context.Context, record fsm.Reconciliation, keys []string) {
+	for {
+		p, err := t.orphanReader(ctx, record)
+		if err == nil && keys != nil {
+			err = p.awaitGone(ctx, keys)
+		} else if err == nil {
+			err = p.awaitAllGone(ctx)
+		}
+
+		answer := fsm.ApproveReconciliation{ID: record.ID, Keep: true, Gone: true, WallMs: uint64(time.Now().UnixMilli())}
+		if err == nil && t.mayPropose(answer) {
+			if result, err := p.propose(ctx, answer); err == nil && !result.Refused() {
+				p.logger.Info("the keys that awaited approval are gone or have rows, so the reconciliation is done")
+				return
+			}
+		}
+		if err == nil {
+			keys = []string{}
+		}
+
+		// The mapping or its table may have changed, or an upgrade is unfinished.
+		if pause.For(ctx, recheckEveryMax) != nil {
+			return
+		}
+	}
+}
+
+// mayPropose reports whether a command leaves the way back to the earlier release open.
+func (t *Task) mayPropose(c fsm.Command) bool {
+	level := leader.LevelOf(t.Log)
+	return level == nil || fsm.Op{Command: c}.For(level()).Level() <= level()
+}
+
+// orphanReader returns a reconciliation that only reads, by the same rules as the given one.
+func (t *Task) orphanReader(ctx context.Context, record fsm.Reconciliation) (*reconciliation, error) {
+	p := &reconciliation{config: t.config, log: t.Log, logger: t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping),
+		progress: &progress{}, logged: record}
+	if err := p.prepare(ctx, t.Parts); err != nil {
+		return nil, err
+	}
+	if p.sweeper == nil {
+		return nil, errMayNotScan
+	}
+
+	p.seekOrphans()
+	return p, nil
+}
+
+func (p *reconciliation) awaitAllGone(ctx context.Context) error {
+	var keys []string
+	for at := (fsm.KeyCursor{}); !ended(at); {
+		page, next, err := p.orphanPage(ctx, at, orphanScanRate)
+		if err != nil {
+			return err
+		}
+		at = next
+		for _, found := range page {
+			keys = append(keys, found.Key)
+		}
+
+		if len(keys) >= questionKeysMax || ended(at) {
+			if err := p.awaitGone(ctx, keys); err != nil {
+				return err
+			}
+			keys = nil
+		}
+	}
+	return nil
+}
+
+// awaitGone returns nil when each key has been absent, or has had a row, at some time.
+func (p *reconciliation) awaitGone(ctx context.Context, keys []string) error {
+	for since := time.Now(); ; {
+		if err := p.admit(ctx); err != nil {
+			return err
+		}
+
+		began := time.Now()
+		wait := min(max(time.Since(since)/10, recheckEveryMin), recheckEveryMax)
+		var left []string
+		for batch := range slices.Chunk(keys, orphanPageKeys) {
+			found, err := p.comparer.OrphansAmong(ctx, batch)
+			if err != nil {
+				return err
+			}
+
+			// A visitor may soon create the same key again, so the next reading comes right after an expiry.
+			for _, x := range found {
+				left = append(left, x.Key)
+				if x.Value.TTLMillis != mapping.NoExpiry {
+					wait = min(wait, time.Duration(x.Value.TTLMillis+1)*time.Millisecond)
+				}
+			}
+		}
+
+		if keys = left; len(keys) == 0 {
+			return nil
+		}
+		if err := pause.For(ctx, max(wait, min(recheckRest*time.Since(began), recheckEveryMax))); err != nil {
+			return err
+		}
+	}
+}
+
+// orphanPage scans the next keys, and returns those without a row. After a restart of the target, it begins with the first key.
+func (p *reconciliation) orphanPage(ctx context.Context, at fsm.KeyCursor, perSecond uint64) ([]compare.Orphan, fsm.KeyCursor, error) {
+	scanner := rediscache.Scanner{Target: p.sweeper, Pattern: patternOf(p.mapping.Prefixes()), Cursor: at.Cursor, Life: at.Life}
+	defer scanner.Close()
+
+	var keys []string
+	var looked uint64
+	began := time.Now()
+	err := p.retry(ctx, laneScan, func() error {
+		return scanner.Run(ctx, func(batch rediscache.Scanned) bool {
+			keys = append(keys, batch.Keys...)
+			looked += batch.Looked
+			isWithinRate := perSecond == 0 || looked < perSecond
+			return len(keys) < orphanPageKeys && time.Since(began) < orphanPageWithin && isWithinRate
+		})
+	})
+	if err == nil && perSecond > 0 {
+		err = pause.For(ctx, time.Duration(looked)*time.Second/time.Duration(perSecond))
+	}
+	if err != nil {
+		return nil, at, err
+	}
+
+	found, err := p.comparer.OrphansAmong(ctx, keys)
+	return found, fsm.KeyCursor{Life: scanner.Life, Cursor: scanner.Cursor}, err
+}
+
+// Orphans returns a page of the keys that have no row now, by the rules of a reconciliation. The first page has the zero cursor, and the
+// last one returns a Cursor of 0. It only works while this node leads, and retries failures until ctx ends.
+func (t *Task) Orphans(ctx context.Context, record fsm.Reconciliation, at fsm.KeyCursor) ([]compare.Orphan, fsm.KeyCursor, error) {
+	p, err := t.orphanReader(ctx, record)
+	if err != nil {
+		return nil, at, err
+	}
+	return p.orphanPage(ctx, at, 0)
+}
