@@ -42,7 +42,7 @@ var events = []event{
 	{name: "restart of each node", play: (*day).restartNodes, outage: true},
 	{name: "restart of MySQL", play: (*day).restartMySQL, outage: true},
 	{name: "restart of Redis with its dump", play: (*day).restartRedis, outage: true},
-	{name: "restart of Redis, empty", play: (*day).restartRedisEmpty, outage: true, repairs: []string{"orders", "comments"}},
+	{name: "restart of Redis, empty", play: (*day).restartRedisEmpty, outage: true, repairs: []string{"orders", "comments", "notices"}},
 	{name: "deploy", play: (*day).deploy},
 	{name: "deploy of a changed struct", play: (*day).deployChangedStruct},
 	{name: "hot key", play: func(d *day) { d.readHotKey(d.shop) }},

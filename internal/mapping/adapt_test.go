@@ -49,8 +49,9 @@ func TestAdapt_NoChangeOfAKeyColumnStopsAnAdoptedCache(t *testing.T) {
 			if spec.Follow(was, now).Changed != "" && got.Need == "" {
 				t.Errorf("%s to %s causes no repair", from, to)
 			}
-			if again := spec.Adapt(got.Columns, now, LevelRecovery); !slices.Equal(again.Columns, got.Columns) {
-				t.Errorf("%s to %s: the next check changes the columns again", from, to)
+			again := spec.Adapt(got.Columns, now, LevelRecovery)
+			if again.Changed != "" || again.Need != "" && !slices.Equal(again.Columns, got.Columns) {
+				t.Errorf("%s to %s: the next check causes another repair", from, to)
 			}
 			if back := spec.Adapt(got.Columns, was, LevelRecovery); isMigrated(back.Columns) || got.Inactive != "" && back.Need == "" {
 				t.Errorf("%s to %s and back: got %+v, want plain columns and a repair", from, to, back)
