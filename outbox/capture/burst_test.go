@@ -25,7 +25,7 @@ func TestDDL_BurstNeedsAReconciliationOnlyIfItCanMisleadTheReader(t *testing.T) 
 		{"ADD a INT AFTER n; MODIFY early INT AFTER n", false},
 		{"ADD z INT DEFAULT 0; CHANGE z z INT DEFAULT 0 NOT NULL", true},
 		{"ADD z DECIMAL(5,2) DEFAULT 1.25; MODIFY z DECIMAL(5,1)", false},
-		{`DEFAULT CHARACTER SET latin1; COMMENT "text"; COMMENT = 'x' CHARSET = utf8mb4; ADD period INT`, true},
+		{`DEFAULT CHARACTER SET latin1; COMMENT "text"; COMMENT = 'x' CHARSET = utf8mb4; ADD COLUMN period INT`, true},
 		{"CHARSET ascii; MODIFY name VARCHAR(9); CHARSET utf8mb4; MODIFY name VARCHAR(9)", false},
 	} {
 		table := fmt.Sprint("t", i)
