@@ -58,6 +58,10 @@ type Need struct {
 	KeepsRows bool `cbor:"15,keyasint,omitempty" json:",omitempty"`
 }
 
+// CauseReactivated is why a cache needs reconciliation when it follows a template again that a migration had made inactive. Only that
+// template can have missed a deletion, so the repair asks before it deletes a key without a row. No entry below level 8 has this text.
+const CauseReactivated = "some of its keys were not invalidated after a migration"
+
 // LostNoRow reports whether the causes of the need cannot have left a key without its row.
 func (n Need) LostNoRow() bool {
 	return n.KeepsRows || n.Surplus || n.OnlyNewShards || n.FillOptions.RowsOnly
@@ -71,6 +75,9 @@ func (s *cachesync) withRowsKept(mapping string, keepsRows bool, addCause func()
 	next, isNeeded := s.needs.get(mapping)
 	if keepsRows && isNeeded && (!wasNeeded || old.LostNoRow()) {
 		next.KeepsRows = true
+		s.needs.set(mapping, next)
+	} else if keepsRows && isNeeded && old.Cause == CauseReactivated {
+		next.Cause = old.Cause
 		s.needs.set(mapping, next)
 	}
 }
@@ -134,6 +141,9 @@ func (s *cachesync) need(mapping, cause string, routine bool) {
 	old, needed := s.needs.get(mapping)
 	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine || old.Dropped, Dropped: old.Dropped}.withFillOf(old)
 	needed = needed && !old.Surplus // any other cause is more urgent
+	if cause == CauseReactivated && old.LostNoRow() {
+		needed = false
+	}
 	if needed && !old.Routine && routine {
 		next.Cause, next.Routine = old.Cause, false
 	}

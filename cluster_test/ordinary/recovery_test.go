@@ -138,6 +138,27 @@ func TestMigration_ThatBreaksOneTemplateLeavesTheOthersAtWork(t *testing.T) {
 	}
 }
 
+func TestMigration_ThatIsCorrectedAsksBeforeItDeletesKeysWithoutARow(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	for name, correct := range map[string]func(*world, api.Cache){
+		"by the advice": func(w *world, status api.Cache) {
+			w.operator.Run(w, status.Next).Want(w, 0, "users:99", "!by the next repair")
+		},
+		"in MySQL": func(w *world, _ api.Cache) { w.exec("ALTER TABLE users RENAME COLUMN name TO login") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := adoptUsers(t)
+			w.store("users:99")
+			w.exec("ALTER TABLE users RENAME COLUMN login TO name")
+			correct(w, w.awaitReason("users", api.CacheTableChanged))
+			w.awaitReason("users", api.CacheAwaitsApproval)
+			w.expectKept("users:99")
+		})
+	}
+}
+
 func TestQuestion_ShowsUnusualKeysFirstAndEndsWhenAllAreGone(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)

@@ -305,7 +305,8 @@ func (c *cli) revoke(ctx context.Context, ask api.RevokeLock) (taken api.Taken, 
 // whyNotHeld adds the name of the lock, which may be mistyped, to an error that a lock has no such holder.
 func whyNotHeld(name string, err error) error {
 	if errors.Is(err, client.ErrNotHolder) {
-		return advise(err, "check the name %s: quiesce lock ls lists the locks that are held, with their tokens", name)
+		return advise(err, "check the name %s: quiesce lock ls lists the locks that are held, with their tokens. "+
+			"A lock that stays only because of --hold-at-least ends with quiesce lock release --force", name)
 	}
 	return err
 }

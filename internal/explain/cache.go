@@ -141,7 +141,7 @@ var waits = map[string]api.Why{
 	"source_missing":     {Text: "The leader's configuration does not have its source.", Next: "quiesce source ls"},
 	"source_unreachable": {Text: "MySQL does not answer.", Next: "quiesce source ls"},
 	"source_locked":      {Text: "Another MySQL session holds a lock on the table.", Next: "SHOW PROCESSLIST in MySQL lists the sessions."},
-	"shard_changed":      {Text: "One of its shards cannot be read with the mapping.", Next: "quiesce cache status MAPPING"},
+	"shard_changed":      {Text: "One of its shards has other columns, so it waits until all are migrated.", Next: "quiesce cache status MAPPING"},
 	"source_not_primary": {Text: "Its MySQL server is not the primary.", Next: "quiesce source ls"},
 	"source_denied":      {Text: "MySQL refuses its account.", Next: "quiesce mapping grants MAPPING"},
 	"replica_behind":     {Text: "The MySQL replica that it reads is behind."},

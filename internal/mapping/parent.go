@@ -60,7 +60,7 @@ func (s Spec) ReferringColumns() (names []string) {
 
 // ParentsNeedBinlog is the reason for which a mapping with parents cannot have another way.
 const ParentsNeedBinlog = "a cache with parents needs the way binlog, because triggers and applications report only the rows that " +
-	"they change, and not their children; give the source binlog.dsn in the configuration of each node"
+	"they change, and not their children; choose no other way, and give the source binlog.dsn in the configuration of each node if it has none"
 
 func (s Spec) validateParents(f *faults) {
 	switch {

@@ -11,7 +11,6 @@ import (
 const (
 	causeOtherKeyColumns = "its table or its key columns have changed, so pending changes may be lost"
 	causeOtherWay        = "it no longer follows the binary log, so the changes that had not been read are lost"
-	causeReactivated     = "some of its keys were not invalidated after a migration"
 )
 
 // backlogOf returns what becomes of the unfinished work of a mapping if a planned mapping replaces it.
@@ -32,12 +31,12 @@ func (m Mappings) backlogOf(present fsm.Mapping, planned *mapping.Mapping) (b fs
 		b.Unreadable = true
 	}
 
-	if b.Unreadable {
+	if sameTable && present.Inactive != "" && followsMore(is, former.Spec()) {
+		b.Need = fsm.CauseReactivated
+	} else if b.Unreadable {
 		b.Need = causeOtherKeyColumns
 	} else if was.Way == mapping.WayBinlog && is.Way != mapping.WayBinlog {
 		b.Need = causeOtherWay
-	} else if present.Inactive != "" && followsMore(is, former.Spec()) {
-		b.Need = causeReactivated
 	}
 	if was.Target == is.Target {
 		b.Miss = health.InheritedMiss(present)

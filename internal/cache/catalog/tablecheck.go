@@ -249,6 +249,9 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 	if found.Need = found.Changed; found.Changed == "" && followed.Need != "" {
 		found.Need = text.Clip("the table changed: "+followed.Need, fsm.ErrorBytesMax)
 		found.KeepsRows = followed.KeepsKeys && spec.Way == mapping.WayBinlog // capture judges what else the migration has done
+		if record.Inactive != "" && !found.KeepsRows {
+			found.Need = fsm.CauseReactivated
+		}
 	}
 	found.Inactive = text.Clip(followed.Inactive, fsm.ErrorBytesMax)
 	return found, nil

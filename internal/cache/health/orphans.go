@@ -25,6 +25,8 @@ func NextOccasion(s *fsm.State, name string) orphan.Occasion {
 	need, needed := s.NeedOf(name)
 
 	switch {
+	case need.Cause == fsm.CauseReactivated:
+		return orphan.ManualRepair
 	case needed && !need.LostNoRow() && need.Cause != codeOrphansLeft, m.Miss != nil && !hasOrphansLeft(m):
 		return orphan.MissedChanges
 	case need.Cause == codeOrphansLeft, hasOrphansLeft(m):

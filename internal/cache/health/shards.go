@@ -15,6 +15,7 @@ import (
 type shardFacts struct {
 	index uint64 // see fsm.Mapping.ShardsIndex
 
+	mixed    bool // they have several shapes
 	unfit    []fsm.Shard
 	migrated bool        // the most frequent shape does not fit, so a new plan would follow that one
 	odd      []fsm.Shard // they are new or do not fit, and their names are unlike the others
@@ -31,6 +32,7 @@ func (t *Task) shardsOf(s *fsm.State, m fsm.Mapping) shardFacts {
 
 	all := s.Shards(m.Name)
 	found := shardFacts{index: m.ShardsIndex, moved: movedShards(all)}
+	found.mixed = slices.ContainsFunc(all, func(x fsm.Shard) bool { return x.Shape != all[0].Shape })
 	fits := func(x fsm.Shard) bool { return m.WhyMisfit(x) == "" }
 	found.unfit = slices.DeleteFunc(slices.Clone(all), fits)
 	found.migrated = len(found.unfit) > 0 && !fits(usualShard(all))

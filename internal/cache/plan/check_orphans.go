@@ -28,7 +28,9 @@ func (d *checking) noteOrphans(ctx context.Context) error {
 
 	// Only an adoption trusts the keys that Redis has.
 	distrustsKeys := !d.adopt && d.needsFill()
-	if distrustsKeys || d.plan.ChangesShards {
+	if d.record.Inactive != "" && d.sameTable() && d.addsTemplate() && occasion == orphan.Routine {
+		occasion = orphan.ManualRepair // see fsm.CauseReactivated
+	} else if distrustsKeys || d.plan.ChangesShards {
 		occasion = orphan.MissedChanges
 	}
 

@@ -282,6 +282,9 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 
 // completeAccount creates the account of a source that the folder has, unless it works already.
 func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, source config.SourceConfig, account setup.Account) error {
+	if r.triggers && source.Outbox.DSN == "" {
+		step(r.out, "changes", "--triggers has no effect on this folder; give its source an outbox.dsn, as docs/triggers.md shows")
+	}
 	r.resumes = true
 	r.triggers = source.Binlog.DSN == ""
 	if r.triggers && servers.GrantsMore() {
