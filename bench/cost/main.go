@@ -12,21 +12,22 @@ import (
 )
 
 const (
-	partRows      = "rows"
-	partDocuments = "documents"
-	partAdopted   = "adopted"
-	partDistant   = "distant"
-	partGTIDs     = "gtids"
-	partIdle      = "idle"
-	partTrips     = "trips"
-	partLarge     = "large"
+	partRows       = "rows"
+	partDocuments  = "documents"
+	partAdopted    = "adopted"
+	partDistant    = "distant"
+	partGTIDs      = "gtids"
+	partIdle       = "idle"
+	partTrips      = "trips"
+	partLarge      = "large"
+	partStatements = "statements"
 
 	roundsMax = 20
 	rateMax   = 1_000
 	windowMax = 10 * time.Minute
 )
 
-var parts = []string{partRows, partDocuments, partAdopted, partDistant, partGTIDs, partIdle, partTrips, partLarge}
+var parts = []string{partRows, partDocuments, partAdopted, partDistant, partGTIDs, partIdle, partTrips, partLarge, partStatements}
 
 var goals = []figure.Goal{
 	{Figure: "mysql_cpu_ratio", Limit: 1.15, AtMost: true},

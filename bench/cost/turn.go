@@ -78,6 +78,7 @@ func (b *bench) all(t harness.T) {
 		return err
 	})
 	b.Part(t, partLarge, b.measureLargeRows)
+	b.Part(t, partStatements, b.listStatements)
 }
 
 // otherBuild returns the way of the flag -against. Without that flag, it has nothing to run.

@@ -22,6 +22,7 @@ const (
 
 	partAdopted       = "adopted"
 	partAdoptedGrowth = "adopted-growth"
+	partRedisCluster  = "redis-cluster"
 
 	roundsMax = 20
 	rowsMax   = 10_000_000
@@ -29,7 +30,7 @@ const (
 	windowMax = 10 * time.Minute
 )
 
-var parts = []string{partSteady, partBulk, partFill, partGrowth, partAdopted, partAdoptedGrowth}
+var parts = []string{partSteady, partBulk, partFill, partGrowth, partAdopted, partAdoptedGrowth, partRedisCluster}
 
 var roundGoals = []figure.Goal{
 	{Figure: "redis_cpu_ratio_bare", Limit: 2, AtMost: true},
@@ -66,6 +67,7 @@ type options struct {
 	rate    int
 	window  time.Duration
 	folders string
+	against string
 }
 
 // writes returns the number of rows that the steady load updates.
@@ -90,6 +92,7 @@ func parse(args []string, out io.Writer) (options, error) {
 	flags.IntVar(&o.rate, "rate", 500, "writes a second of the steady load")
 	flags.DurationVar(&o.window, "window", 10*time.Second, "length of the steady load")
 	flags.StringVar(&o.folders, "folders", "/dev/shm", "where the nodes keep their data; MySQL keeps its own in TMPDIR")
+	flags.StringVar(&o.against, "against", "", "the path of another build of the node, which also gets a turn on the Redis Cluster")
 	if err := o.Parse(flags, args); err != nil {
 		return o, err
 	}

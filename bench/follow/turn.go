@@ -63,6 +63,9 @@ func (b *bench) all(t harness.T) {
 	if b.Has(partAdopted) || b.Has(partAdoptedGrowth) {
 		small = b.measureAdopted(t)
 	}
+	if b.Has(partRedisCluster) {
+		b.measureRedisCluster(t)
+	}
 	if b.Has(partGrowth) || b.Has(partAdoptedGrowth) {
 		b.grow(t)
 	}
@@ -168,8 +171,12 @@ type cluster struct {
 }
 
 func (b *bench) startCluster(t harness.T) cluster {
-	dsn := b.servers.MySQLDSN
-	q := system.StartQuiesce(system.Placed{T: t, Parent: b.folders}, harness.Options{Binary: b.node, MySQL: dsn, Binlog: dsn, Redis: b.servers.RedisAddr})
+	return b.startNodes(t, harness.Options{Binary: b.node, Redis: b.servers.RedisAddr})
+}
+
+func (b *bench) startNodes(t harness.T, o harness.Options) cluster {
+	o.MySQL, o.Binlog = b.servers.MySQLDSN, b.servers.MySQLDSN
+	q := system.StartQuiesce(system.Placed{T: t, Parent: b.folders}, o)
 	c, err := client.New(client.Config{Addrs: q.Addrs()})
 	if err != nil {
 		t.Fatal(err)

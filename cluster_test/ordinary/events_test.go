@@ -16,26 +16,30 @@ type event struct {
 	name string
 	play func(d *day)
 
-	repairs []string // the caches that lose something, or that a person has asked to repair or to backfill
-	pauses  string   // the cache that a person has paused
-	outage  bool     // barriers cannot be true before it has ended
-	ofBlog  bool     // the shop should not notice it
-	once    bool     // each of the repairs may happen only once
-	slow    bool     // the short form leaves it out
+	repairs  []string // the caches that lose something, or that a person has asked to repair or to backfill
+	migrates []string // the caches whose own tables are altered, and whose barriers are counted apart
+	pauses   string   // the cache that a person has paused
+	outage   bool     // barriers cannot be true before it has ended
+	ofBlog   bool     // the shop should not notice it
+	once     bool     // each of the repairs may happen only once
+	slow     bool     // the short form leaves it out
 }
 
+// migrated has the caches of the tables that migrate alters.
+var migrated = []string{"orders", "posts", "accounts", "visits"}
+
 var events = []event{
-	{name: "migration by GORM", play: (*day).migrateLikeGORM},
-	{name: "migration by Rails", play: (*day).migrateLikeRails},
-	{name: "migration by Django", play: (*day).migrateLikeDjango},
-	{name: "migration by Laravel", play: (*day).migrateLikeLaravel},
+	{name: "migration by GORM", play: (*day).migrateLikeGORM, migrates: migrated},
+	{name: "migration by Rails", play: (*day).migrateLikeRails, migrates: migrated},
+	{name: "migration by Django", play: (*day).migrateLikeDjango, migrates: migrated},
+	{name: "migration by Laravel", play: (*day).migrateLikeLaravel, migrates: migrated},
 	{name: "migration without nodes", play: (*day).migrateWithoutNodes, outage: true, repairs: []string{"posts", "comments"}, once: true, slow: true},
 	{name: "conversion to utf8mb4", play: (*day).convertToUnicode, repairs: []string{"members", "posts", "comments"}, once: true, slow: true},
 	{name: "pt-online-schema-change", play: (*day).changeSchemaOnline, repairs: []string{"members", "comments"}, once: true, slow: true},
 	{name: "retention job", play: (*day).dropOldPartition, repairs: []string{"notices"}, once: true, slow: true},
 	{name: "reboot of everything", play: (*day).reboot, outage: true, slow: true},
-	{name: "partitions and table options", play: (*day).maintainTables},
-	{name: "migration of all shards", play: (*day).migrateShards},
+	{name: "partitions and table options", play: (*day).maintainTables, migrates: append(migrated, "products")},
+	{name: "migration of all shards", play: (*day).migrateShards, migrates: []string{"visits"}},
 	{name: "log rotation", play: func(d *day) { d.exec("FLUSH BINARY LOGS") }},
 	{name: "FLUSH TABLES", play: func(d *day) { d.exec("FLUSH TABLES") }},
 	{name: "dump", play: (*day).dump},

@@ -30,6 +30,8 @@ type harm struct {
 
 	staleReads, foreignKeys, locksLost, personSteps, keysDeleted, needlessRepairs int
 
+	migratedBarriers, migratedTrue int // of the caches whose own tables are altered
+
 	barriers, trueBarriers int
 	falseBy                map[string]int           // by reason
 	recovered              map[string]time.Duration // by cache: from the end of the event to the next true barrier
@@ -64,6 +66,14 @@ func (h *harm) addBarrier(cache string, began time.Time, err error) {
 	if _, isBack := h.recovered[cache]; h.outage && !isBack {
 		if err == nil && !h.ended.IsZero() && began.After(h.ended) {
 			h.recovered[cache] = time.Since(h.ended)
+		}
+		return
+	}
+
+	if slices.Contains(h.migrates, cache) {
+		h.migratedBarriers++
+		if err == nil {
+			h.migratedTrue++
 		}
 		return
 	}

@@ -25,14 +25,16 @@ var (
 
 // total is the last line of the output.
 var total struct {
-	Seed            uint64  `json:"seed"`
-	Events          int     `json:"events"`
-	Harmful         int     `json:"harmful"`
-	Barriers        int     `json:"barriers"`
-	TrueBarriers    int     `json:"true_barriers"`
-	LoadsRatio      float64 `json:"loads_ratio"`
-	WritesRatio     float64 `json:"write_latency_ratio"`
-	RecoverySeconds float64 `json:"recovery_seconds"`
+	Seed             uint64  `json:"seed"`
+	Events           int     `json:"events"`
+	Harmful          int     `json:"harmful"`
+	Barriers         int     `json:"barriers"`
+	TrueBarriers     int     `json:"true_barriers"`
+	MigratedBarriers int     `json:"migrated_barriers"`
+	MigratedTrue     int     `json:"migrated_true_barriers"`
+	LoadsRatio       float64 `json:"loads_ratio"`
+	WritesRatio      float64 `json:"write_latency_ratio"`
+	RecoverySeconds  float64 `json:"recovery_seconds"`
 }
 
 func TestMain(m *testing.M) {
@@ -118,6 +120,8 @@ func rowOf(h, quiet *harm, heapMB float64) string {
 		row += fmt.Sprintf("%8d", n)
 	}
 	row += fmt.Sprintf("%12s", fmt.Sprint(h.trueBarriers, "/", h.barriers))
+	total.MigratedBarriers += h.migratedBarriers
+	total.MigratedTrue += h.migratedTrue
 	total.Barriers += h.barriers
 	total.TrueBarriers += h.trueBarriers
 
@@ -134,6 +138,9 @@ func rowOf(h, quiet *harm, heapMB float64) string {
 	}
 	row += fmt.Sprintf("%16s%11s%6.0f MB", ratios, recovery, heapMB)
 
+	if h.migratedBarriers > 0 {
+		row += fmt.Sprintf("  migrated caches: %d/%d", h.migratedTrue, h.migratedBarriers)
+	}
 	for _, reason := range slices.Sorted(maps.Keys(h.falseBy)) {
 		row += fmt.Sprintf("  %s: %d", reason, h.falseBy[reason])
 	}

@@ -39,6 +39,7 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 			return err
 		}
 	}
+	s.knownEnd = later(s.knownEnd, end)
 	for _, t := range p.described {
 		t.describedBy = end
 	}
@@ -70,6 +71,7 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 		}
 	}
 
+	s.noteDoubts()
 	s.planImages()
 	s.renewSnapshots(ctx)
 	return nil
@@ -172,8 +174,7 @@ func (t *shape) settled() *shape {
 
 // define takes DDL on tables that matter. It describes them anew, and notes the mappings whose values may have changed.
 func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error {
-	s.past.await(&s.current)
-	if err := s.awaitRead(ctx); err != nil { // or the description could be that from before the statement
+	if err := s.awaitStatement(ctx); err != nil { // or the description could be that from before the statement
 		return err
 	}
 
@@ -205,6 +206,21 @@ func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error
 	}
 	s.current.defines = true
 	return s.replan(ctx, known)
+}
+
+// awaitStatement returns nil when the present statement is visible. A commit of the marker shows that for all that was logged before
+// it, so a stream that is behind a series of migrations needs one commit for many of them.
+func (s *Stream) awaitStatement(ctx context.Context) error {
+	s.past.await(&s.current)
+	if s.current.begin.Before(s.visibleTo) {
+		return nil
+	}
+
+	err := s.awaitRead(ctx)
+	if err == nil && s.from.kind == kindFile {
+		s.visibleTo = s.knownEnd
+	}
+	return err
 }
 
 func (t *watched) refersTo(parent *watched) bool {

@@ -24,7 +24,7 @@ import (
 // while it has a backlog, and describes them together. Meanwhile the offset of its batches stands still, so that no barrier passes.
 //
 // If the description differs, a statement further on in the log may explain that. The stream therefore reads on to where the log ended
-// at the description, and no barrier passes meanwhile. A difference that no statement has explained by then causes a reconciliation.
+// at the description, and no barrier of its caches passes meanwhile. A difference that no statement has explained by then causes a reconciliation.
 
 // confirmWithin limits how long tables are collected.
 const confirmWithin = 50 * time.Millisecond
@@ -59,6 +59,33 @@ func (s *Stream) noteID(m *replication.TableMapEvent) {
 		t.hasNewID = true
 		s.unconfirmed.add(t.name)
 	}
+}
+
+// inheritIDs takes over the confirmations of an ended stream, so that adding a cache does not make every busy table be described again.
+func (s *Stream) inheritIDs(ended *Stream) {
+	// A restart begins a new file, and assigns the same ids again.
+	if ended.offset.File != s.head.Offset.File {
+		return
+	}
+
+	// The ended stream may have read further, and have noted a doubt in a later copy of a shape, which this stream does not have.
+	known := s.request.Schema.knownTo(s.head)
+	s.tables = maps.Clone(ended.tables)
+	maps.DeleteFunc(s.tables, func(name tableName, t *watched) bool { return known[name] != t.shape })
+	s.restarts = ended.restarts
+}
+
+// noteDoubts finds the mappings that an unsettled table reaches. Only their rows may have been misread.
+func (s *Stream) noteDoubts() {
+	doubted := map[string]bool{}
+	for _, t := range s.tables {
+		if t.unsettled || t.isOutdated() {
+			for _, name := range t.reached() {
+				doubted[name] = true
+			}
+		}
+	}
+	s.doubted = slices.Collect(maps.Keys(doubted))
 }
 
 func (u *unconfirmed) add(name tableName) {
@@ -106,6 +133,7 @@ func (s *Stream) confirm(ctx context.Context) error {
 		}
 	}
 	s.unconfirmed = unconfirmed{logEnd: to}
+	s.noteDoubts()
 	return nil
 }
 

@@ -124,6 +124,7 @@ func (s *Stream) reach() {
 		s.moveAnchor()
 	}
 
+	s.batch.Doubted = s.doubted
 	unsettled := s.settleAt != Offset{}
 	confirmed := s.offset
 	if len(s.unconfirmed.tables) > 0 {

@@ -145,6 +145,7 @@ func (s *Stream) takeOver(ended *Stream) {
 	if s.head.Continues(ended.head) == nil {
 		s.past = ended.past
 		ended.past = past{}
+		s.inheritIDs(ended)
 	}
 	ended.Close()
 }

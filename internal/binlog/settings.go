@@ -44,6 +44,7 @@ func (s *Server) settings(ctx context.Context) (settings, error) {
 	}
 
 	if err == nil {
+		s.account.NoteFlavour(v.mariaDB())
 		s.addRDSRetention(ctx, v)
 		s.awaitStatement.Store(v.awaitStatement())
 	}

@@ -76,6 +76,8 @@ type Batch struct {
 	Unsettled  bool // rows up to Offset may have been misread, which a later batch would report
 	Urgent     bool // Position should be stored soon even without changes, because reading the same part again would cost more
 
+	Doubted []string // the mappings that Unsettled concerns
+
 	shapes  map[tableName]*shape // set with Dependencies
 	number  uint64               // of the last transaction with changes
 	commits commits
@@ -199,6 +201,9 @@ type Stream struct {
 	dependencies map[string]Dependencies
 	reshaped     []string // not yet in the batch
 	settleAt     Offset   // see Stream.settle; zero if nothing waits for that
+	doubted      []string // see Batch
+	knownEnd     Offset   // of the log, at the last description
+	visibleTo    Offset   // all earlier commits are visible; only known without GTIDs
 	unconfirmed  unconfirmed
 	past         past
 
@@ -261,6 +266,7 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 
 	stream.publishPlan()
 	stream.batch.Unsettled = stream.settleAt != Offset{}
+	stream.batch.Doubted = stream.doubted
 	r.Schema.Advance(stream.batch)
 	return stream, nil
 }
@@ -306,7 +312,7 @@ func (s *Stream) Take() Batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.batch
-	s.batch = Batch{Held: b.Held, Offset: b.Offset, Time: b.Time, Unsettled: b.Unsettled}
+	s.batch = Batch{Held: b.Held, Offset: b.Offset, Time: b.Time, Unsettled: b.Unsettled, Doubted: b.Doubted}
 	b.Position, b.Unfinished = s.position.String(), s.partial != nil
 
 	if s.position.kind == kindGTID && b.number > s.visible {

@@ -39,6 +39,9 @@ func (s *Source) describe(ctx context.Context, statement string, args []any, tak
 	return s.wrap(ctx, ErrLocked)
 }
 
+// NoteFlavour records which server the account has last reached. Only MariaDB needs a further statement after each description.
+func (a *Account) NoteFlavour(isMariaDB bool) { a.isMySQL.Store(!isMariaDB) }
+
 func (s *Source) describeOnce(ctx context.Context, statement string, args []any) (rows []map[string]string, complete bool, err error) {
 	bounded, cancel := context.WithTimeout(ctx, s.queryTimeout)
 	defer cancel()
@@ -51,7 +54,7 @@ func (s *Source) describeOnce(ctx context.Context, statement string, args []any)
 	if err := s.eachVia(ctx, conn, statement, args, func(row map[string]string) { rows = append(rows, row) }); err != nil {
 		return nil, false, err
 	}
-	if known := s.profile.Load(); known != nil && known.id.Flavour == flavourMySQL {
+	if known := s.profile.Load(); s.isMySQL.Load() || known != nil && known.id.Flavour == flavourMySQL {
 		return rows, true, nil
 	}
 

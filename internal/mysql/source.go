@@ -62,6 +62,7 @@ type Source struct {
 	locks        *lockedTables
 
 	profile *atomic.Pointer[profile] // of the server that has answered last; nil before the first
+	isMySQL atomic.Bool              // see Account.NoteFlavour
 
 	monitor     *Source     // see AlsoAsk
 	asksMonitor atomic.Bool // only the monitor has seen the replication the last time

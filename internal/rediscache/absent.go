@@ -15,11 +15,16 @@ const absentAtOnce = 50
 // skipAbsent answers the requests for groups of keys of which none exists, and returns the others. That takes one command for a
 // group, where a read takes three for each absent key.
 func (t *Target) skipAbsent(ctx context.Context, n *node, requests []KeyRequest, at []int, actuals []mapping.Actual) (rest []int, err error) {
-	if !requests[0].LikelyAbsent || t.config.Kind == Cluster || t.exists.recent() {
+	if !requests[0].LikelyAbsent || t.exists.recent() {
 		return at, nil
 	}
 
-	groups := slices.Collect(slices.Chunk(at, absentAtOnce))
+	size := absentAtOnce
+	if t.config.Kind == Cluster { // a command may only have keys of one slot
+		size = 1
+	}
+
+	groups := slices.Collect(slices.Chunk(at, size))
 	pipe := n.client.Pipeline()
 	counts := make([]*redis.IntCmd, len(groups))
 	for g, group := range groups {

@@ -146,8 +146,13 @@ func (b *Batch) Apply(ctx context.Context, writes []Guarded) ([]Outcome, error) 
 	}
 	bulk := b.target.sdk.hints.isBulk(writes, time.Now())
 	return outcomes, b.each(len(writes), func(i int) string { return writes[i].Write.Key }, func(p *part, own share) error {
-		calls := p.applyCalls(writes, own, p.guardsFor(ctx, writes, bulk))
-		err := p.eval(ctx, "apply", b.target.apply, calls)
+		guards := p.guardsFor(ctx, writes, bulk)
+		calls := p.applyCalls(writes, own, guards)
+		p.settleAbsent(ctx, calls, writes, guards)
+		open := unanswered(calls)
+		p.shorten(open, writes, own, guards)
+
+		err := p.eval(ctx, "apply", b.target.apply, open)
 		p.settledSole = len(writes) > 0 && writes[0].Sole && b.InEpoch()
 		for _, call := range calls {
 			for i, outcome := range call.outcomes {
@@ -188,6 +193,15 @@ func (s share) index(i int) int {
 
 // splits reports whether the keys i-1 and i must be in different calls.
 func (s share) splits(i int) bool { return s.slots != nil && i > 0 && s.slots[i] != s.slots[i-1] }
+
+// callKeys returns how many keys a call can have that begins with key i.
+func (s share) callKeys(i int) int {
+	n := 1
+	for i+n < s.n && n < scriptKeysMax && !s.splits(i+n) {
+		n++
+	}
+	return n
+}
 
 // each calls do for every server with its share, in parallel. It returns the errors of all servers.
 func (b *Batch) each(n int, key func(i int) string, do func(p *part, own share) error) error {

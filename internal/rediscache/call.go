@@ -20,6 +20,7 @@ type call struct {
 	names    []any  // KEYS: data, guard, data, guard, …
 	epochKey string // the last of KEYS, or ""
 	values   []any  // ARGV
+	short    []any  // the whole command, if it uses singleSource
 	bytes    int
 	outcomes []Outcome // filled when the reply is read
 	reply    *redis.Cmd
@@ -44,7 +45,7 @@ func (p *part) applyCalls(writes []Guarded, own share, guards string) []*call {
 		guarded := &writes[own.index(i)]
 		size := writeBytes(&guarded.Write)
 		if current == nil || current.full(size, p.memory.callBytes()) || own.splits(i) {
-			current = newCall(i, min(own.n-i, scriptKeysMax), header)
+			current = newCall(i, own.callKeys(i), header)
 			current.epochKey = p.epoch.key
 			calls = append(calls, current)
 		}
@@ -128,7 +129,7 @@ func (p *part) invalidateCalls(pairs []KeyPair, own share) []*call {
 	var current *call
 	for i := range own.n {
 		if current == nil || current.full(0, scriptBytesMax) || own.splits(i) {
-			current = newCall(i, min(own.n-i, scriptKeysMax), []any{p.target.config.GuardTTL.Milliseconds()})
+			current = newCall(i, own.callKeys(i), []any{p.target.config.GuardTTL.Milliseconds()})
 			calls = append(calls, current)
 		}
 		pair := &pairs[own.index(i)]
@@ -202,6 +203,9 @@ func writeBytes(write *mapping.Write) int {
 }
 
 func (c *call) command(s script) []any {
+	if c.short != nil {
+		return c.short
+	}
 	args := make([]any, 3, 4+len(c.names)+len(c.values))
 	args = append(args, c.names...)
 	if c.epochKey != "" {
@@ -216,7 +220,10 @@ func (c *call) command(s script) []any {
 func (c *call) read(ctx context.Context) error {
 	codes, _ := c.reply.Val().([]any)
 	if forAll, is := c.reply.Val().(int64); is {
-		codes = slices.Repeat([]any{forAll}, c.keys)
+		if outcome, known := scriptOutcomes[forAll]; known {
+			c.settle(outcome)
+			return nil
+		}
 	}
 	if len(codes) != c.keys {
 		if err := c.reply.Err(); err != nil {
@@ -237,8 +244,10 @@ func (c *call) read(ctx context.Context) error {
 	return nil
 }
 
+func (c *call) settle(forAll Outcome) { c.outcomes = slices.Repeat([]Outcome{forAll}, c.keys) }
+
 func unanswered(calls []*call) []*call {
-	var left []*call
+	left := make([]*call, 0, len(calls))
 	for _, call := range calls {
 		if call.outcomes == nil {
 			left = append(left, call)

@@ -58,7 +58,7 @@
 // asked for its slots if there is no map, or the last one led to an error, but not because of a redirect.
 // [Target.FollowAddress] asks at once, and for a standalone server checks where its address leads.
 //
-// In a cluster a script call can only have keys of one slot, so it usually has one key. A Batch has one connection to
+// In a cluster a script call can only have keys of one slot, so it usually has one key: see single.go. A Batch has one connection to
 // each primary of its keys. If one fails, the outcomes of the others remain valid.
 //
 // # Ownership

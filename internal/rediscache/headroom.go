@@ -68,6 +68,9 @@ func (p *part) estimateMemory(calls []*call) (total int64) {
 		estimate := p.memory
 		estimate.used += sent - bytes - p.endedAtBegin
 		c.values[argMemory] = estimate.argument()
+		if 100*(estimate.used+bytes) > singlePercentMax*estimate.limit {
+			c.short = nil
+		}
 		total += bytes
 	}
 	return total
@@ -84,6 +87,7 @@ func (c *call) growthMax() int64 {
 func forFullServer(calls []*call) []*call {
 	for _, c := range calls {
 		c.values[argMemory] = memoryExhausted
+		c.short = nil
 	}
 	return calls
 }

@@ -135,6 +135,9 @@ func (p *part) send(ctx context.Context, s script, calls []*call, load bool) err
 	if load {
 		loaded = pipe.ScriptLoad(ctx, s.source)
 	}
+	if load && p.layout.owner != nil {
+		pipe.ScriptLoad(ctx, singleScript.source)
+	}
 	for _, call := range calls {
 		call.reply = redis.NewCmd(ctx, call.command(s)...)
 		_ = pipe.Process(ctx, call.reply) // only queues the command

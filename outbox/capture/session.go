@@ -41,7 +41,8 @@ type session struct {
 	loggedAt      time.Time
 	waiting       []observation // heads that the stream has not reached, oldest first
 	warnedOfPurge bool
-	tablesChecked bool // it has passed an observation
+	tablesChecked bool   // it has passed an observation, or continues a session that just had
+	screened      uint32 // the number of the last observation that holdDoubted has looked at
 
 	delivered bool // rows after the logged position were delivered without events
 	removed   removed
@@ -164,6 +165,8 @@ func (s *session) begin(ctx context.Context) (err error) {
 		s.closeEndedStream()
 	}
 
+	// Listing hundreds of shards takes long, and barriers should not wait for that whenever somebody adds a cache.
+	s.tablesChecked = s.endedStream != nil && time.Since(s.verifiedAt) < 2*s.task.config.HeadEvery
 	request.After = s.endedStream
 	request.Unwatched = s.loggedPosition == "" // this is the first session of the term
 	if err := s.beginShards(ctx, &request, gap != ""); err != nil {
@@ -332,16 +335,19 @@ func (s *session) processBatch(ctx context.Context) error {
 	return s.tail.rest(ctx, s.task.config.BatchEvery-time.Since(began))
 }
 
-// reportProgress answers the marks and barriers that a batch has passed, unless its rows may have been misread.
+// reportProgress answers the marks and barriers that a batch has passed. If rows may have been misread, the marks wait, and so do
+// the barriers of the mappings that have such rows.
 func (s *session) reportProgress(ctx context.Context, b binlog.Batch) error {
 	if b.Unsettled {
 		s.extendVerified()
-		return nil
+		s.holdDoubted(b)
+	} else {
+		if err := s.pass(ctx); err != nil {
+			return err
+		}
+		s.releaseHeld()
 	}
 
-	if err := s.pass(ctx); err != nil {
-		return err
-	}
 	if s.tablesChecked {
 		s.tail.reach(b.Offset)
 	}

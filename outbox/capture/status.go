@@ -48,8 +48,9 @@ type sourceState struct {
 	current time.Time         // earlier changes are logged
 	unfit   map[string]string // mappings that cannot be captured, with the reason
 
-	readAsOf time.Time         // see Task.ReadAsOf
-	readFor  map[string]uint64 // the revisions of the mappings for which that holds
+	readAsOf time.Time            // see Task.ReadAsOf
+	readFor  map[string]uint64    // the revisions of the mappings for which that holds
+	heldAt   map[string]time.Time // takes the place of readAsOf for the mappings whose tables are being migrated
 
 	tableFaults map[string]tableFault // by mapping
 	filter      string                // see binlog.Head.Filter

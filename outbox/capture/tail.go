@@ -2,6 +2,8 @@ package capture
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,6 +34,9 @@ func (t *Task) ReadAsOf(source string, m fsm.Mapping) (asOf time.Time, stuck boo
 	p.update(func() {
 		if p.readFor[m.Name] == m.Revision {
 			asOf = p.readAsOf
+			if earlier, isHeld := p.heldAt[m.Name]; isHeld {
+				asOf = earlier
+			}
 		}
 		stuck = p.status.State == StateFull || p.status.State == StateFailing
 	})
@@ -63,6 +68,7 @@ func (s *session) newTail() *tail {
 	s.state.update(func() {
 		s.state.readFor = revisions
 		s.state.readAsOf = time.Time{}
+		s.state.heldAt = map[string]time.Time{}
 	})
 	return &tail{passed: s.noteRead, behind: make(chan struct{}, 1)}
 }
@@ -75,6 +81,54 @@ func (s *session) noteRead(moment time.Time) {
 		}
 	})
 	leader.Wake(s.task.Progress)
+}
+
+// holdDoubted keeps the barriers of some mappings waiting until a series of migrations has ended, while those of all others go on. It
+// must come before the tail reaches the batch.
+func (s *session) holdDoubted(b binlog.Batch) {
+	held := slices.AppendSeq(slices.Clone(b.Doubted), maps.Keys(s.unidentified))
+
+	// No table is checked during the series. So a mapping also waits if its tables may have been replaced outside the log.
+	if len(s.waiting) > 0 && s.waiting[len(s.waiting)-1].number != s.screened {
+		seen := s.waiting[len(s.waiting)-1]
+		s.screened = seen.number
+		held = append(held, s.changedIn(seen)...)
+	}
+
+	s.state.update(func() {
+		for _, name := range held {
+			if _, isHeld := s.state.heldAt[name]; !isHeld {
+				s.state.heldAt[name] = s.state.readAsOf
+			}
+		}
+	})
+}
+
+// changedIn returns the mappings whose tables look different in an observation, for whatever reason.
+func (s *session) changedIn(seen observation) (names []string) {
+	for name, m := range s.assignment.mappings {
+		if seen.at.After(s.identified[name]) && m.Captured != s.storedIdentity(s.identity(seen.created, m)) {
+			names = append(names, name)
+		}
+	}
+	for _, found := range seen.shards {
+		if len(s.differences(found)) > 0 {
+			names = append(names, found.mapping)
+		}
+	}
+	return names
+}
+
+// releaseHeld ends the wait of those mappings, whose needs are logged by now.
+func (s *session) releaseHeld() {
+	released := false
+	s.state.update(func() {
+		released = len(s.state.heldAt) > 0
+		clear(s.state.heldAt)
+	})
+	if released {
+		leader.Wake(s.task.Progress)
+	}
 }
 
 // askForEnds asks where the log ends whenever the reader is hurried, until ctx ends. It runs beside the session.

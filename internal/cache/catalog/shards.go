@@ -123,7 +123,7 @@ func (m Mappings) inspectShards(ctx context.Context, name string, spec mapping.S
 		return found, err
 	}
 
-	fit := m.servers.Shards.Servers.Judge(ctx, spec, found.Columns, shards, nil)
+	fit := m.servers.Shards.Servers.Judge(ctx, spec, found.Columns, shards, nil, &shard.Shapes{})
 	found.Columns = fit.Columns
 	if found.Mapping, err = mapping.Compile(spec, 0, found.Columns); err != nil {
 		return nil, err
@@ -256,7 +256,7 @@ func (m Mappings) tryShards(ctx context.Context, found *mysql.Inspection) error 
 func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spec mapping.Spec, was []mapping.Column) (*fsm.ObserveTable, error) {
 	var shards []fsm.Shard
 	c.log.View(func(s *fsm.State) { shards = s.Shards(record.Name) })
-	fit := c.shards.Judge(ctx, spec, was, shards, record.Misfits)
+	fit := c.shards.Judge(ctx, spec, was, shards, record.Misfits, &c.shapes)
 	c.renamed.Store(record.Name, fit.Renamed)
 
 	// An adopted cache adapts when the migration has reached all shards. Until then, each that has the key columns is invalidated.

@@ -56,6 +56,7 @@ type TableChecks struct {
 
 	sources  map[string]checkedTable
 	shards   shard.Servers
+	shapes   shard.Shapes
 	outboxes map[string]checkedTriggers
 	log      leader.Store
 	logger   *slog.Logger

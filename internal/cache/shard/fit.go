@@ -47,13 +47,13 @@ func ByShape(shards []fsm.Shard) (groups [][]fsm.Shard) {
 // all have just changed, that shape keeps its verdict among before.
 //
 // While a migration moves through the shards, the mapping takes the widest columns with which all fitting shards can be read.
-func (s Servers) Judge(ctx context.Context, spec mapping.Spec, was []mapping.Column, shards []fsm.Shard, before []fsm.Misfit) Fit {
+func (s Servers) Judge(ctx context.Context, spec mapping.Spec, was []mapping.Column, shards []fsm.Shard, before []fsm.Misfit, shapes *Shapes) Fit {
 	fit := Fit{Followed: mapping.Followed{Columns: was}}
 	var fitting [][]mapping.Column
 	groups := ByShape(shards)
 	for _, alike := range groups {
 		shape := alike[0].Shape
-		columns, known := s.columnsOf(ctx, alike)
+		columns, known := shapes.columns(shapeOf{spec.Source, spec.TableName(), shape}, func() ([]mapping.Column, bool) { return s.columnsOf(ctx, alike) })
 		why := ""
 		switch engine, _, _ := strings.Cut(shape, shapeSeparator); {
 		case !strings.EqualFold(engine, "InnoDB"):

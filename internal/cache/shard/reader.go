@@ -153,7 +153,7 @@ func (r *Reader) Planned(ctx context.Context, m *mapping.Mapping) (Rows, error) 
 		return nil, err
 	}
 	sources := spec.AllSources()
-	record := fsm.Mapping{Sources: sources, SourcesCaptured: sources, Misfits: r.Servers.Judge(ctx, spec, m.TableColumns(), shards, nil).Misfits}
+	record := fsm.Mapping{Sources: sources, SourcesCaptured: sources, Misfits: r.Servers.Judge(ctx, spec, m.TableColumns(), shards, nil, &Shapes{}).Misfits}
 	l := newLayout(record, spec, shards)
 	return &Tables{reader: r, layout: func() *layout { return l }}, nil
 }
