@@ -53,8 +53,12 @@ func (m Mappings) ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all [
 // the occasion on which the leader will first examine them.
 func (m Mappings) FindOrphans(ctx context.Context, present fsm.Mapping, planned *mapping.Mapping) (adopt.Orphans, orphan.Occasion, error) {
 	occasion := orphan.MissedChanges
-	if m.backlogOf(present, planned).Need == "" {
+	need := m.backlogOf(present, planned).Need
+	if need == "" || need == fsm.CauseReactivated {
 		m.log.View(func(s *fsm.State) { occasion = health.NextOccasion(s, present.Name) })
+	}
+	if need == fsm.CauseReactivated && occasion == orphan.Routine {
+		occasion = orphan.ManualRepair
 	}
 
 	finder, err := adopt.NewOrphanFinder(ctx, m.servers.Shards, m.servers.Targets[planned.Spec().Target], planned)

@@ -28,9 +28,8 @@ func (d *checking) noteOrphans(ctx context.Context) error {
 
 	// Only an adoption trusts the keys that Redis has.
 	distrustsKeys := !d.adopt && d.needsFill()
-	if d.record.Inactive != "" && d.sameTable() && d.addsTemplate() && occasion == orphan.Routine {
-		occasion = orphan.ManualRepair // see fsm.CauseReactivated
-	} else if distrustsKeys || d.plan.ChangesShards {
+	reactivates := d.record.Inactive != "" && occasion == orphan.ManualRepair // see fsm.CauseReactivated
+	if distrustsKeys && !reactivates || d.plan.ChangesShards {
 		occasion = orphan.MissedChanges
 	}
 
