@@ -49,7 +49,9 @@ func (a *App) OpenDB(connector driver.Connector, source string) (*DB, error) {
 	if source == "" {
 		w.name = "without a source"
 	}
-	pool := sql.OpenDB(&dbConnector{inner: connector, watch: w})
+	wrapped := &dbConnector{inner: connector, watch: w}
+	pool := sql.OpenDB(wrapped)
+	wrapped.onClose = func() { a.gate.databases.removeOpened(pool) }
 	err := a.drainPool(w.name, func(ctx context.Context) error { return w.awaitTransactions(ctx) },
 		func(ctx context.Context) error { return w.end(ctx, pool) }, Undo(w.reopen))
 	if err != nil {
@@ -126,6 +128,7 @@ type databases struct {
 	transactions []func() int64
 	statements   []func() int64
 	opened       []*sql.DB // by OpenDB
+	closedWaits  int64     // for connections of the pools that were closed
 }
 
 // add adds a pool to the counters, which are read under a lock of their own.

@@ -36,3 +36,15 @@ func TestDB_RefusesASourceThatTheClusterWould(t *testing.T) {
 		t.Error("opened with a driver that nobody has registered")
 	}
 }
+
+func TestDB_ClosedPoolIsNoLongerAskedForItsWaits(t *testing.T) {
+	t.Parallel()
+	app := newGateApp(t)
+	db, err := app.OpenDB(dsnConnector{}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := db.Close(); err != nil || len(app.gate.databases.opened) != 0 {
+		t.Errorf("%d pools are left, want none: %v", len(app.gate.databases.opened), err)
+	}
+}

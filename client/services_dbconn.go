@@ -16,12 +16,17 @@ import (
 type dbConnector struct {
 	inner driver.Connector
 	watch *dbWatch
+
+	onClose func() // may be nil
 }
 
 func (k *dbConnector) Driver() driver.Driver { return k.inner.Driver() }
 
 // Close is called by sql.DB.Close.
 func (k *dbConnector) Close() error {
+	if k.onClose != nil {
+		k.onClose()
+	}
 	if c, ok := k.inner.(io.Closer); ok {
 		return c.Close()
 	}
@@ -32,6 +37,7 @@ func (k *dbConnector) Close() error {
 func (k *dbConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	inner, err := k.inner.Connect(ctx)
 	if err != nil {
+		statement.TraceOf(ctx).NoteError(err)
 		return nil, err
 	}
 	c := &dbConn{inner: inner, watch: k.watch, turn: make(chan struct{}, 1), cut: newEnding()}
@@ -126,6 +132,7 @@ func (o *dbOp) finish() {
 // result returns an operation's error to the pool. If the drain has ended the operation, the error says so. Otherwise
 // the pool would report the end of a context that is not the caller's, or try again after a bad connection.
 func (o *dbOp) result(err error) error {
+	o.trace.NoteError(err)
 	if err != nil && o.conn.gone.Load() {
 		o.conn.lost = true
 		return o.conn.watch.cutOff()
@@ -167,6 +174,7 @@ func (c *dbConn) QueryContext(ctx context.Context, query string, args []driver.N
 		return nil, err
 	}
 	defer c.unlock()
+	o.announceQuery()
 	rows, err := inner.QueryContext(o.ctx, query, args)
 	o.noteQuery(query, err)
 	return o.rows(rows, err)
@@ -180,6 +188,7 @@ func (c *dbConn) PrepareContext(ctx context.Context, query string) (driver.Stmt,
 	}
 	stmt, err := prepare(ctx, c.inner, query)
 	if err != nil {
+		statement.TraceOf(ctx).NoteError(err)
 		return nil, err
 	}
 	return &dbStmt{inner: stmt, conn: c, text: query}, nil

@@ -96,6 +96,7 @@ func (s *dbStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (dr
 		return nil, err
 	}
 	defer s.conn.unlock()
+	o.announceQuery()
 	rows, err := s.query(o.ctx, args)
 	o.noteQuery(s.text, err)
 	return o.rows(rows, err)

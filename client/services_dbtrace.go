@@ -2,13 +2,15 @@ package client
 
 import (
 	"database/sql"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/internal/statement"
 )
 
-// noteQuery reports a query to the cache whose loader has sent it, if there is one. The caller holds the turn.
-func (o *dbOp) noteQuery(query string, err error) {
+// announceQuery reports a query to the cache whose loader is about to send it, if there is one. Other readers can then stop waiting
+// for a result that belongs to a transaction. The caller holds the turn.
+func (o *dbOp) announceQuery() {
 	txBegan := o.conn.plainTxBegan
 	if tx := o.conn.tx; tx != nil {
 		txBegan = tx.began
@@ -18,6 +20,10 @@ func (o *dbOp) noteQuery(query string, err error) {
 	}
 
 	o.trace.NoteQuery(txBegan)
+}
+
+// noteQuery reports the tables of a successful query to that cache.
+func (o *dbOp) noteQuery(query string, err error) {
 	if err == nil {
 		o.trace.NoteTables(o.conn.watch.source, query)
 	}
@@ -39,6 +45,7 @@ func (a *App) ConnectionWaits() (waits int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
+	waits = d.closedWaits
 	for _, pool := range d.opened {
 		waits += pool.Stats().WaitCount
 	}
@@ -49,4 +56,12 @@ func (d *databases) addOpened(pool *sql.DB) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.opened = append(d.opened, pool)
+}
+
+// removeOpened forgets a closed pool. Its waits still count, so that ConnectionWaits never falls.
+func (d *databases) removeOpened(pool *sql.DB) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.closedWaits += pool.Stats().WaitCount
+	d.opened = slices.DeleteFunc(d.opened, func(other *sql.DB) bool { return other == pool })
 }

@@ -17,27 +17,28 @@ const (
 func AllowStale(d time.Duration) TypedOption { return func(o *typedOptions) { o.allowStale = d } }
 
 // recall returns a remembered result that is still young enough.
-func (c *Cache) recall(w *want) (entry, bool) {
-	if w.allowStale == 0 {
+func (c *Cache) recall(req *request) (entry, bool) {
+	if req.allowStale == 0 {
 		return entry{}, false
 	}
 
-	value, found := c.memory.Recall(w.key, w.typed.id, w.calledAt.Add(-w.allowStale))
+	value, found := c.memory.Recall(req.key, req.typed.id, req.calledAt.Add(-req.allowStale))
 	if found {
 		c.counts.hits.Add(1)
+		req.usage.hits.Add(1)
 		c.counts.memoryHits.Add(1)
 	}
 	return entry{value: value, found: true, hit: true}, found
 }
 
-func (c *Cache) remember(w *want, e entry) {
-	if w.allowStale > 0 && !e.private && (e.hit || e.ttl > 0) {
-		c.memory.Remember(w.key, w.typed.id, e.value, e.validAt)
+func (c *Cache) remember(req *request, e entry) {
+	if req.allowStale > 0 && !e.private && (e.hit || e.ttl > 0) {
+		c.memory.Remember(req.key, req.typed.id, e.value, e.validAt)
 	}
 }
 
-// memoryAsOf returns the time up to which the memory must have all invalidations for a want with AllowStale.
-func (w *want) memoryAsOf() time.Time { return w.calledAt.Add(-w.allowStale / lagPart) }
+// memoryAsOf returns the time up to which the memory must have all invalidations for a request with AllowStale.
+func (req *request) memoryAsOf() time.Time { return req.calledAt.Add(-req.allowStale / lagPart) }
 
 // acceptIfRecent takes a value whose load began within the allowed age, whatever has become of its dependencies. So all instances share
 // one load in that time. It reports whether it has taken the value.

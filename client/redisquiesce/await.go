@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -54,29 +55,31 @@ func growStack() {
 	runtime.KeepAlive(&frame)
 }
 
-// loan is a context that has the values of a caller, such as its trace, until the caller returns. After that, a framework may
+// callerValues is a context that has the values of a caller, such as its trace, until the caller returns. After that, a framework may
 // use the caller's context for another request.
-type loan struct {
+type callerValues struct {
 	context.Context
 	mu    sync.RWMutex
 	ended bool
 }
 
-func lend(ctx context.Context) *loan { return &loan{Context: context.WithoutCancel(ctx)} }
-
-func (l *loan) Value(key any) any {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	if l.ended {
-		return nil
-	}
-	return l.Context.Value(key)
+func valuesOf(ctx context.Context) *callerValues {
+	return &callerValues{Context: context.WithoutCancel(ctx)}
 }
 
-func (l *loan) end() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ended = true
+func (v *callerValues) Value(key any) any {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	if v.ended {
+		return nil
+	}
+	return v.Context.Value(key)
+}
+
+func (v *callerValues) end() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.ended = true
 }
 
 // runScript is script.Run for a caller whose context counts.
@@ -84,7 +87,7 @@ func runScript(ctx context.Context, client redis.UniversalClient, script *redis.
 	if ctx.Err() != nil {
 		return redis.NewCmdResult(nil, context.Cause(ctx))
 	}
-	values := lend(ctx)
+	values := valuesOf(ctx)
 	defer values.end()
 	sending, cancel := context.WithCancel(values)
 	defer cancel()
@@ -93,4 +96,14 @@ func runScript(ctx context.Context, client redis.UniversalClient, script *redis.
 		return redis.NewCmdResult(nil, err)
 	}
 	return command
+}
+
+// pause waits, or returns early with the context's cause.
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(d):
+		return nil
+	}
 }

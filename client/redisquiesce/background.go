@@ -14,13 +14,14 @@ func (c *Cache) inBackground(work func(context.Context)) {
 	})
 }
 
-// spawn runs work in a goroutine that Close waits for, unless the Cache is closed.
-func (c *Cache) spawn(work func()) {
+// spawn runs work in a goroutine that Close waits for, unless the Cache is closed. It reports whether it does.
+func (c *Cache) spawn(work func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closed {
 		c.joined.Go(work)
 	}
+	return !c.closed
 }
 
 // serving returns a context that ends when no more background work is wanted.

@@ -238,7 +238,7 @@ func (b *bound) demand(ctx context.Context, l *lookup) demand {
 	}
 
 	if b.freshness.Load() == nil {
-		ctx, cancel := l.patience(ctx)
+		ctx, cancel := l.redisBudget(ctx)
 		defer cancel()
 		select {
 		case <-b.cache.watcher.ready.Done():

@@ -16,6 +16,7 @@ type Bounded struct {
 	template string
 	keys     *regexp.Regexp
 	bound    *bound
+	usage    *usage
 }
 
 // Bounded returns a view of the cache for a template that the cluster has adopted, such as "order:{id}". Of the options, only
@@ -35,7 +36,8 @@ func (c *Cache) Bounded(template string, options ...TypedOption) (*Bounded, erro
 		return nil, fmt.Errorf("bounded cache %q: %w: %w", template, ErrValue, err)
 	}
 	o.boundAsked = true
-	return &Bounded{cache: c, template: template, keys: regexp.MustCompile(keytemplate.Pattern(template)), bound: c.newBound(template, o)}, nil
+	return &Bounded{cache: c, template: template, keys: regexp.MustCompile(keytemplate.Pattern(template)), bound: c.newBound(template, o),
+		usage: c.newUsage(template)}, nil
 }
 
 // Fetch is [Cache.Fetch] for a key of the template.
@@ -43,5 +45,5 @@ func (b *Bounded) Fetch(ctx context.Context, key string, ttl time.Duration, load
 	if !b.keys.MatchString(key) {
 		return nil, fmt.Errorf("fetch %q: %w: it does not fit the template %s", key, ErrKey, b.template)
 	}
-	return b.cache.fetchBytes(ctx, want{key: key, bound: b.bound}, ttl, load)
+	return b.cache.fetchBytes(ctx, request{key: key, bound: b.bound, usage: b.usage}, ttl, load)
 }

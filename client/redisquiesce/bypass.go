@@ -16,9 +16,3 @@ func NoCache() *Cache { return newCache(nil, nil, defaultCacheOptions()) }
 func (c *Cache) bypasses(ctx context.Context) bool {
 	return c.disabled || ctx.Value(bypassKey{}) != nil
 }
-
-// bypass counts a load that neither uses Redis nor waits for a slot, and returns its context.
-func (c *Cache) bypass(ctx context.Context) context.Context {
-	c.counts.direct.Add(1)
-	return c.withPrimary(ctx, nil)
-}

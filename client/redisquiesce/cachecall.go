@@ -5,15 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
 
-// scriptCall is a script's keys and arguments.
+// scriptCall is a script with its keys and arguments.
 type scriptCall struct {
-	keys []string
-	args []any
+	script *redis.Script
+	keys   []string
+	args   []any
 }
 
 // answer is the result of a command: a word, with a value or a number.
@@ -22,26 +23,27 @@ type answer struct {
 	value []byte
 	n     int64
 	err   error
-	local bool // it comes from the memory of the process
+	queue *queueState // from the script for waiters
+	local bool        // it comes from the memory of the process
 }
 
 // calls returns one call per key, with the same arguments.
-func (c *Cache) calls(keys []string, args ...any) ([]scriptCall, error) {
+func (c *Cache) calls(script *redis.Script, keys []string, args ...any) ([]scriptCall, error) {
 	all := make([]scriptCall, len(keys))
 	for i, key := range keys {
 		guard, err := guardOf(c.o.guardPrefix, key)
 		if err != nil {
 			return nil, fmt.Errorf("%q: %w", key, err)
 		}
-		all[i] = scriptCall{keys: []string{key, guard}, args: args}
+		all[i] = scriptCall{script: script, keys: []string{key, guard}, args: args}
 	}
 	return all, nil
 }
 
 // callOf returns the call for a key that was checked before.
-func (c *Cache) callOf(key string, args ...any) scriptCall {
+func (c *Cache) callOf(script *redis.Script, key string, args ...any) scriptCall {
 	guard, _ := guardOf(c.o.guardPrefix, key)
-	return scriptCall{keys: []string{key, guard}, args: args}
+	return scriptCall{script: script, keys: []string{key, guard}, args: args}
 }
 
 // pipelineMax is the largest number of calls in one pipeline.
@@ -101,6 +103,9 @@ func (p place) get(ctx context.Context, from redis.Cmdable) *redis.StringCmd {
 	if p.field != "" {
 		return from.HGet(ctx, p.key, p.field)
 	}
+	if p.header {
+		return from.GetRange(ctx, p.key, 0, int64(headerBytes-1))
+	}
 	return from.Get(ctx, p.key)
 }
 
@@ -111,100 +116,20 @@ func readValue(command *redis.StringCmd) answer {
 		return answer{word: wordHit, value: value}
 	case errors.Is(err, redis.Nil):
 		return answer{}
+	case command.Name() == "getrange" && (isDenied(err) || strings.HasPrefix(err.Error(), "ERR ")):
+		return answer{word: wordUnsupported}
 	}
 	return answer{err: err}
 }
 
-// lease requests the value or a lease for each key, once. It gives back the leases that come after the end of ctx.
-func (c *Cache) lease(ctx context.Context, wants []want, id string) []answer {
-	script := lease
-	switch {
-	case wants[0].isTyped():
-		script = leaseTyped
-	case wants[0].isUnguarded():
-		script = leaseRecent
-	}
-	var answers []answer
-	for part := range slices.Chunk(wants, pipelineMax) {
-		if ctx.Err() != nil || !c.quiet.admits() {
-			return append(answers, unanswered(len(wants)-len(answers), errSlow)...)
-		}
-		calls := make([]scriptCall, len(part))
-		for i, w := range part {
-			calls[i] = c.leaseCall(w, id)
-		}
-		x := c.exchangeOf(script, calls)
-		x.late = func(late []answer) {
-			if slices.ContainsFunc(late, func(a answer) bool { return a.word == wordLease }) {
-				c.giveBack(context.Background(), part, id)
-			}
-		}
-		answers = append(answers, c.ask(ctx, x)...)
-	}
-	return answers
-}
-
-func (c *Cache) leaseCall(w want, id string) scriptCall {
-	if w.isTyped() {
-		mayTakeOver := w.allowStale == 0
-		return c.callOf(w.slot, w.leaseID(id), c.o.lease.Milliseconds(), w.seenHeader, mayTakeOver)
-	}
-	return c.callOf(w.slot, id, c.o.lease.Milliseconds(), strconv.FormatUint(w.after, 10), "", w.notBeforeMs)
-}
-
-// fill stores loaded entries under their leases, and gives up those that cannot be stored. It reports whether
-// all were stored, which means that no key has changed since its lease was taken.
-func (c *Cache) fill(ctx context.Context, wants []want, entries []entry, id string) bool {
-	var calls []scriptCall
-	var left []want
-	for i, w := range wants {
-		value, ttl := c.stored(entries[i])
-		if ttl == 0 || entries[i].private {
-			left = append(left, w)
-			continue
-		}
-		call := c.callOf(w.slot, w.leaseID(id), value, ttl.Milliseconds())
-		if w.notBeforeMs > 0 {
-			call.args = append(call.args, entries[i].loadedMs, min(ttl, w.bound.maxStale).Milliseconds())
-		}
-		calls = append(calls, call)
-	}
-	c.prolongTokens(wants, entries)
-	answers := c.runMany(ctx, fill, calls)
-	c.giveUp(ctx, left, id, nil)
-	return len(left) == 0 && !slices.ContainsFunc(answers, func(a answer) bool { return a.word != wordFilled })
-}
-
-// giveUp ends leases whose load has nothing to store. If the load has got an answer, the stale values that it was to replace are
-// removed, because they would otherwise come back whenever a later load fails.
-func (c *Cache) giveUp(ctx context.Context, wants []want, id string, loadErr error) {
-	var removals []scriptCall
-	for _, w := range wants {
-		if w.extra && isAnswer(loadErr) {
-			removals = append(removals, c.callOf(w.slot, guardLife.Milliseconds()))
-		}
-	}
-	c.runMany(ctx, invalidate, removals)
-	c.giveBack(ctx, wants, id)
-}
-
-// giveBack releases leases, so that other readers need not wait for them. If that fails, they expire.
-func (c *Cache) giveBack(ctx context.Context, wants []want, id string) {
-	calls := make([]scriptCall, len(wants))
-	for i, w := range wants {
-		calls[i] = c.callOf(w.slot, w.leaseID(id))
-	}
-	c.runMany(ctx, release, calls)
-}
-
 // runMany sends calls in pipelines, even if ctx has ended, and waits for them as ask does. Each succeeds or fails
 // separately, because the keys of a Redis Cluster are on several servers.
-func (c *Cache) runMany(ctx context.Context, script *redis.Script, calls []scriptCall) []answer {
+func (c *Cache) runMany(ctx context.Context, calls []scriptCall) []answer {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	answers := make([]answer, 0, len(calls))
 	for part := range slices.Chunk(calls, pipelineMax) {
-		some := c.ask(ctx, c.exchangeOf(script, part))
+		some := c.ask(ctx, c.exchangeOf(part))
 		if errors.Is(some[0].err, errSlow) {
 			giveUp(errSlow)
 		}
@@ -213,8 +138,8 @@ func (c *Cache) runMany(ctx context.Context, script *redis.Script, calls []scrip
 	return answers
 }
 
-func (c *Cache) exchangeOf(script *redis.Script, calls []scriptCall) exchange {
-	x := exchange{send: func(ctx context.Context) []answer { return c.runSome(ctx, script, calls) }}
+func (c *Cache) exchangeOf(calls []scriptCall) exchange {
+	x := exchange{send: func(ctx context.Context) []answer { return c.runSome(ctx, calls) }}
 	for _, call := range calls {
 		x.keys = append(x.keys, call.keys[0])
 	}
@@ -238,28 +163,36 @@ func (c *Cache) pipelined(ctx context.Context, queue func(redis.Pipeliner) error
 }
 
 // runSome loads the script where it is missing.
-func (c *Cache) runSome(ctx context.Context, script *redis.Script, calls []scriptCall) []answer {
-	if len(calls) == 1 {
-		return []answer{read(script.Run(ctx, c.client, calls[0].keys, calls[0].args...))}
+func (c *Cache) runSome(ctx context.Context, calls []scriptCall) []answer {
+	if call := calls[0]; len(calls) == 1 {
+		return []answer{call.read(call.script.Run(ctx, c.client, call.keys, call.args...))}
 	}
 	commands := make([]*redis.Cmd, len(calls))
 	c.pipelined(ctx, func(p redis.Pipeliner) error {
 		for i, call := range calls {
-			commands[i] = script.EvalSha(ctx, p, call.keys, call.args...)
+			commands[i] = call.script.EvalSha(ctx, p, call.keys, call.args...)
+		}
+		return nil
+	})
+	c.pipelined(ctx, func(p redis.Pipeliner) error {
+		for i, call := range calls {
+			if redis.HasErrorPrefix(commands[i].Err(), "NOSCRIPT") {
+				commands[i] = call.script.Eval(ctx, p, call.keys, call.args...)
+			}
 		}
 		return nil
 	})
 	answers := make([]answer, len(calls))
 	for i, command := range commands {
-		if redis.HasErrorPrefix(command.Err(), "NOSCRIPT") {
-			command = script.Eval(ctx, c.client, calls[i].keys, calls[i].args...)
-		}
-		answers[i] = read(command)
+		answers[i] = calls[i].read(command)
 	}
 	return answers
 }
 
-func read(command *redis.Cmd) answer {
+func (call scriptCall) read(command *redis.Cmd) answer {
+	if call.script == handover {
+		return readQueueState(command)
+	}
 	parts, err := command.Slice()
 	if err != nil {
 		return answer{err: err}

@@ -2,7 +2,6 @@ package redisquiesce
 
 import (
 	"context"
-	"errors"
 	"reflect"
 	"slices"
 	"sync"
@@ -12,14 +11,12 @@ import (
 // offers a copy for this purpose, but a context that wraps the original cannot be made to use the copy, nor can its values be listed.
 //
 // So a Cache remembers the keys for which its loads ask, and saves their values when such a caller leaves. A load that afterwards asks
-// for a new key is spoiled: its result is thrown away, and its other callers begin again.
+// for a new key may have got a wrong value: its result is thrown away, and its other callers begin again.
 
 const (
 	ginContextKey = "_gin-gonic/gin/contextkey" // for which a *gin.Context returns itself
 	askedKeysMax  = 256
 )
-
-var errSpoiled = errors.New("the load has lost the context of its caller")
 
 // askedKeys has the keys for which loads have asked their contexts.
 type askedKeys struct {
@@ -119,8 +116,11 @@ func (d *detached) release() {
 	}
 }
 
-// spoiled reports whether the context may have returned another value than the caller's context had.
-func (d *detached) spoiled() bool {
+// hasLostValues reports whether the context may have returned another value than the caller's context had. d may be nil.
+func (d *detached) hasLostValues() bool {
+	if d == nil {
+		return false
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.missed

@@ -1,5 +1,12 @@
-// Package redisquiesce closes a Redis client when the instance stops ([Attach]), makes Redis refuse the writes of a
-// former lock holder ([Fence]), and reads through a cache that the cluster updates ([Cache]).
+// Package redisquiesce caches Go values in Redis with [NewTyped], and Quiesce invalidates them when their rows change in MySQL:
+//
+//	err := redisquiesce.Attach(app, rdb)
+//	cache, err := redisquiesce.NewCache(rdb)
+//	users, err := redisquiesce.NewTyped(cache, "user:{id}", time.Hour, loadUser, redisquiesce.NotFound(sql.ErrNoRows))
+//	user, err := users.Get(ctx, 7) // calls loadUser(ctx, 7) on a miss
+//
+// Adopt the same template in your Quiesce file, as docs/typed.md shows. The package also closes a Redis client when the
+// instance stops ([Attach]), and makes Redis refuse the writes of a former lock holder ([Fence]).
 //
 // # End with the instance
 //
@@ -49,7 +56,7 @@
 //
 // # Read through
 //
-// [NewTyped] caches Go values, and is what most applications want: see docs/service.md. Below it, a [Cache] takes bytes:
+// Below a [Typed], a [Cache] takes bytes:
 //
 //	cache, err := redisquiesce.NewCache(rdb)
 //	value, err := cache.Fetch(ctx, "order:42", 10*time.Minute, func(ctx context.Context) ([]byte, error) { … }) // the row, rendered
@@ -94,7 +101,7 @@
 // # Ownership
 //
 // A Cache owns the goroutines of its loads; each ends with its load. If it bounds the age of its values, it has two more, which
-// read the watermarks and ask the cluster until the Cache, its client or its instance is closed. With InMemory, it has one for each
+// read the watermarks and ask the cluster until the Cache, its client or its instance is closed. With InMemory, it has two for each
 // primary. Close joins them all. An OwnerLock owns the
 // goroutine that renews it; Release joins it. A Fence borrows its client, holds no goroutine, and may be shared. The
 // drain closes an attached client; the application may close it before. A command for which its caller no longer waits

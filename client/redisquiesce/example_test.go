@@ -13,6 +13,26 @@ import (
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 )
 
+// Cache the name of each user. The Quiesce file adopts user:{id} for the table users.
+func ExampleNewTyped() {
+	open := func(app *client.App, db *sql.DB, rdb *redis.Client) (*redisquiesce.Typed[int, string], error) {
+		if err := redisquiesce.Attach(app, rdb); err != nil {
+			return nil, err
+		}
+		cache, err := redisquiesce.NewCache(rdb)
+		if err != nil {
+			return nil, err
+		}
+
+		load := func(ctx context.Context, id int) (name string, err error) {
+			err = db.QueryRowContext(ctx, "SELECT name FROM users WHERE id = ?", id).Scan(&name)
+			return name, err
+		}
+		return redisquiesce.NewTyped(cache, "user:{id}", time.Hour, load, redisquiesce.NotFound(sql.ErrNoRows))
+	}
+	_ = open
+}
+
 // Read, work, write. The fence is advanced first, so that no earlier holder writes in between.
 func Example() {
 	cache := redis.NewClient(&redis.Options{Addr: "127.0.0.1:6379"})

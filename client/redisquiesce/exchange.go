@@ -14,21 +14,21 @@ const redisPart = 3 // time / redisPart
 
 var errSlow = errors.New("no answer from Redis in time")
 
-// ended is the patience of a caller who need not wait for Redis again.
+// ended is the context of a command for which nobody waits.
 var ended = func() context.Context {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(errSlow)
 	return ctx
 }()
 
-// patience returns a context that ends when Redis has had its part of the caller's time.
-func patience(ctx context.Context) (context.Context, context.CancelFunc) {
+// redisBudget returns a context that ends when Redis has had its part of the caller's time.
+func redisBudget(ctx context.Context) (context.Context, context.CancelFunc) {
 	deadline, _ := ctx.Deadline()
-	return patienceUntil(ctx, deadline)
+	return redisBudgetUntil(ctx, deadline)
 }
 
-// patienceUntil is patience for a deadline that ctx does not have. Zero means none.
-func patienceUntil(ctx context.Context, deadline time.Time) (context.Context, context.CancelFunc) {
+// redisBudgetUntil is redisBudget for a deadline that ctx does not have. Zero means none.
+func redisBudgetUntil(ctx context.Context, deadline time.Time) (context.Context, context.CancelFunc) {
 	if deadline.IsZero() {
 		return ctx, func() {}
 	}
@@ -48,7 +48,7 @@ type exchange struct {
 // ask sends commands, and waits for their answers until ctx ends or Redis counts as silent. The commands go on without
 // their caller, and only they decide whether Redis is silent. So a caller who has no time, or cancels, affects nobody else.
 func (c *Cache) ask(ctx context.Context, x exchange) []answer {
-	values := lend(ctx)
+	values := valuesOf(ctx)
 	defer values.end()
 	sending, cancel := context.WithCancel(context.WithValue(values, dispensableKey{}, true))
 
@@ -77,9 +77,9 @@ func (c *Cache) ask(ctx context.Context, x exchange) []answer {
 
 // tooSlowFor reports whether the last answer took longer than a caller can wait. A request with many calls would otherwise
 // lose a part of its time to each. In a Redis Cluster, the last answer says nothing about the other servers.
-func (c *Cache) tooSlowFor(patient context.Context) bool {
+func (c *Cache) tooSlowFor(budget context.Context) bool {
 	_, many := c.client.(*redis.ClusterClient)
-	deadline, limited := patient.Deadline()
+	deadline, limited := budget.Deadline()
 	return limited && !many && time.Until(deadline) < time.Duration(c.lastTook.Load())
 }
 

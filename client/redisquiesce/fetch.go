@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math"
 	mathrand "math/rand/v2"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,9 +20,6 @@ import (
 )
 
 const (
-	// roundsMax is how often a caller may join a load that turns out to be older than its call, before it loads the
-	// value itself.
-	roundsMax = 3
 	// quietFor is how long a Redis server that did not answer is not used. A client of a Redis Cluster is used again at
 	// once, because other masters may work.
 	quietFor = time.Second
@@ -63,13 +61,16 @@ type Cache struct {
 	told   atomic.Int64 // when an error was last logged; time since began
 	counts counts
 
+	fetchUsage    usage       // of the keys that have no template
+	lacksGetRange atomic.Bool // Redis refuses that command
+
 	lastTook atomic.Int64 // the time.Duration of the last answer
 	probing  atomic.Bool
 
 	disabled    bool            // every read calls its loader
 	memory      *tracking.Store // nil without InMemory
 	innerBounds sync.Map        // see boundFor
-	templates   sync.Map        // of its typed caches and their dependencies
+	templates   sync.Map        // of its typed caches and their dependencies, each with the prefix of its keys
 
 	cachesLocally bool // see mayCacheLocally
 	watcher       watcher
@@ -81,9 +82,9 @@ type Cache struct {
 	end    context.CancelCauseFunc
 	joined sync.WaitGroup
 
-	mu      sync.Mutex
-	closed  bool
-	flights map[string]*flight
+	mu     sync.Mutex
+	closed bool
+	tasks  map[string]*task // that callers may join, by key
 }
 
 // CacheStats has counters since the Cache was created, and Waiting.
@@ -117,6 +118,9 @@ func (n *counts) addTo(app *client.App) {
 //
 // Without a client, and in an instance that is [client.App.Standalone], the Cache works like [NoCache].
 func NewCache(client redis.UniversalClient, options ...CacheOption) (*Cache, error) {
+	if v := reflect.ValueOf(client); v.Kind() == reflect.Pointer && v.IsNil() {
+		client = nil
+	}
 	o := defaultCacheOptions()
 	app := appOf(client)
 	if app != nil {
@@ -139,7 +143,7 @@ func NewCache(client redis.UniversalClient, options ...CacheOption) (*Cache, err
 }
 
 func newCache(client redis.UniversalClient, app *client.App, o cacheOptions) *Cache {
-	c := &Cache{client: client, app: app, o: o, direct: make(chan struct{}, o.loads), began: time.Now(), flights: map[string]*flight{}}
+	c := &Cache{client: client, app: app, o: o, direct: make(chan struct{}, o.loads), began: time.Now(), tasks: map[string]*task{}}
 	c.cachesLocally = mayCacheLocally(client)
 	c.watcher.cache = c
 	c.extra.slots = make(chan struct{}, o.extraLoads)
@@ -168,8 +172,10 @@ func (c *Cache) Close() {
 func (c *Cache) Stats() CacheStats {
 	n, waiting := &c.counts, 0
 	c.mu.Lock()
-	for _, f := range c.flights {
-		waiting += f.waiters
+	for _, t := range c.tasks {
+		if t == t.job.tasks[0] {
+			waiting += t.job.callers
+		}
 	}
 	c.mu.Unlock()
 	return CacheStats{Waiting: waiting, Hits: n.hits.Load(), Loads: n.loads.Load(), Direct: n.direct.Load(), Fills: n.fills.Load(), Refused: n.refused.Load(),
@@ -196,11 +202,11 @@ func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load L
 // another process. It waits until the cluster has delivered the event, or a later one of the key. If that takes longer
 // than WaitFor, it calls load.
 func (c *Cache) FetchAfter(ctx context.Context, token uint64, key string, ttl time.Duration, load Load) ([]byte, error) {
-	return c.fetchBytes(ctx, want{key: key, after: token}, ttl, load)
+	return c.fetchBytes(ctx, request{key: key, after: token, usage: &c.fetchUsage}, ttl, load)
 }
 
-func (c *Cache) fetchBytes(ctx context.Context, w want, ttl time.Duration, load Load) ([]byte, error) {
-	key := w.key
+func (c *Cache) fetchBytes(ctx context.Context, req request, ttl time.Duration, load Load) ([]byte, error) {
+	key := req.key
 	_, err := guardOf(c.o.guardPrefix, key)
 	if err == nil && ttl < time.Millisecond {
 		err = fmt.Errorf("%w: a ttl of %s", ErrValue, ttl)
@@ -208,14 +214,14 @@ func (c *Cache) fetchBytes(ctx context.Context, w want, ttl time.Duration, load 
 	if err != nil {
 		return nil, fmt.Errorf("fetch %q: %w", key, err)
 	}
-	w.load = func(ctx context.Context) (entry, error) {
+	req.load = func(ctx context.Context) (entry, error) {
 		value, err := load(ctx)
 		if errors.Is(err, ErrNotFound) && c.o.negativeTTL > 0 {
 			return entry{}, nil
 		}
 		return entry{value: value, found: true, ttl: ttl}, err
 	}
-	e, err := c.fetch(ctx, w)
+	e, err := c.fetchOne(ctx, req)
 	if err == nil && !e.found {
 		err = ErrNotFound
 	}
@@ -223,74 +229,6 @@ func (c *Cache) fetchBytes(ctx context.Context, w want, ttl time.Duration, load 
 		return nil, fmt.Errorf("fetch %q: %w", key, err)
 	}
 	return e.value, nil
-}
-
-// fetch returns one value. If its caller is a loader, that loader's value inherits the dependencies.
-func (c *Cache) fetch(ctx context.Context, w want) (entry, error) {
-	caller := scopeOf(ctx)
-	if caller != nil {
-		wants := []want{w}
-		if err := caller.admit(ctx, c, wants); err != nil {
-			caller.inherit(c, &w, entry{}, err)
-			return entry{}, err
-		}
-		w = wants[0]
-	}
-	if c.bypasses(ctx) {
-		return c.loadOne(c.bypass(ctx), w)
-	}
-
-	w.calledAt = time.Now()
-	if e, found := c.recall(&w); found {
-		return e, nil
-	}
-
-	e, err := c.fetchInRounds(ctx, &w)
-	if err == nil {
-		c.remember(&w, e)
-	}
-	if caller != nil {
-		caller.inherit(c, &w, e, err)
-	}
-	return e, err
-}
-
-func (c *Cache) fetchInRounds(ctx context.Context, w *want) (entry, error) {
-	for round := 0; round < roundsMax && !w.neverCached; round++ {
-		e, ok, err := c.fetchOnce(ctx, w, round == roundsMax-1)
-		if ok || err != nil {
-			return e, err
-		}
-	}
-	return c.loadDirectly(ctx, *w, func() {})
-}
-
-// fetchOnce returns false if the result may be older than the call.
-func (c *Cache) fetchOnce(ctx context.Context, w *want, isLast bool) (e entry, ok bool, err error) {
-	lookups := []lookup{newLookup(w, w.key)}
-	l := &lookups[0]
-	if deadline, limited := ctx.Deadline(); limited {
-		now := time.Now()
-		l.patientUntil = now.Add(deadline.Sub(now) / redisPart)
-	}
-	if w.after == 0 {
-		c.resolve(ctx, lookups)
-	}
-	if l.outcome == outcomeHit {
-		return c.hit(l), true, nil
-	}
-
-	patient, cancel := l.patience(ctx)
-	defer cancel()
-	switch {
-	case l.needsRefresh() && isLast:
-		return c.staleEntry(l), true, nil
-	case l.needsRefresh():
-		return c.refresh(ctx, l)
-	case isSilence(l.err):
-		patient = ended
-	}
-	return c.share(ctx, patient, l.want)
 }
 
 // Invalidate removes keys from the cache, and prevents loads that began before from storing their results. Call it
@@ -302,17 +240,17 @@ func (c *Cache) Invalidate(ctx context.Context, keys ...string) error {
 		return nil
 	}
 	for _, key := range keys {
-		c.forget(key, nil) // later callers must not join a load that began before
+		c.forget(key) // later callers must not join a load that began before
 	}
-	calls, err := c.calls(keys, guardLife.Milliseconds())
+	calls, err := c.calls(invalidate, keys, guardLife.Milliseconds())
 	if err != nil {
 		return fmt.Errorf("invalidate: %w", err)
 	}
-	patient, cancel := patience(ctx)
+	budget, cancel := redisBudget(ctx)
 	defer cancel()
 	var failed []error
-	for i, a := range c.runMany(patient, invalidate, calls) {
-		c.forget(keys[i], nil) // a load that began meanwhile
+	for i, a := range c.runMany(budget, calls) {
+		c.forget(keys[i]) // a load that began meanwhile
 		if a.err == nil && a.word != wordInvalidated {
 			a.err = ErrForeign
 		}

@@ -125,5 +125,6 @@ const (
 	wordRefused     = "refused"
 	wordReleased    = "released"
 	wordInvalidated = "invalidated"
+	wordUnsupported = "unsupported" // no script returns it; see readValue
 	wordForeign     = "foreign"
 )

@@ -11,7 +11,7 @@ import (
 
 // The loader of post:1 may read user:7 from another cache. The post is then current only while that very fill of user:7 is in Redis.
 // So the post is stored with its lineage: the keys that its loader has read at any depth, with their tokens, and the version that each
-// had. A reader fetches these keys in a second round trip, and takes the post for a miss if one has changed.
+// had. A reader fetches their headers in a second round trip, and takes the post for a miss if one has changed.
 //
 // While the cluster is behind, an unchanged key proves nothing. So the lineage also names the templates of the inner caches, with the
 // time of the oldest value of each. The reader applies its own bound to them.
@@ -131,15 +131,15 @@ func decodeLineage(encoded []byte) (l lineage, ok bool) {
 // checkLineages reads the keys that the values of some lookups have inherited, and corrects their outcomes.
 func (c *Cache) checkLineages(ctx context.Context, lookups []lookup) {
 	var r readSet
-	w := &lookups[0]
+	first := &lookups[0]
 	demands := map[string]demand{}
 	for i := range lookups {
 		for _, k := range lookups[i].lineage.keys {
-			r.add(place{key: k.key})
+			r.add(place{key: k.key, header: c.mayReadHeader(first.typed, k)})
 		}
 		for name := range lookups[i].lineage.oldestMs {
 			if _, known := demands[name]; !known {
-				demands[name] = c.inheritedBound(name, w.bound).demand(ctx, w)
+				demands[name] = c.inheritedBound(name, first.bound).demand(ctx, first)
 			}
 		}
 	}
@@ -151,7 +151,8 @@ func (c *Cache) checkLineages(ctx context.Context, lookups []lookup) {
 			r.addNotes()
 		}
 	}
-	r.answers = c.read(ctx, w, r.places, trustedSince)
+	r.answers = c.read(ctx, first, r.places, trustedSince)
+	c.completeHeaders(ctx, first, &r, trustedSince)
 
 	for i := range lookups {
 		l := &lookups[i]
@@ -167,10 +168,43 @@ func (c *Cache) checkLineages(ctx context.Context, lookups []lookup) {
 	}
 }
 
+// emptyVersion belongs to the empty string, which GETRANGE also returns for a missing key.
+var emptyVersion = versionOf(nil)
+
+// mayReadHeader reports whether the header of a key is likely to show its version. A lineage does not say which keys are typed.
+func (c *Cache) mayReadHeader(outer *valueType, k keyVersion) bool {
+	if c.lacksGetRange.Load() || k.version == emptyVersion {
+		return false
+	}
+	if !outer.inheritsBytes.Load() {
+		return true
+	}
+	_, isTyped := c.templatePrefixOf(k.key)
+	return isTyped
+}
+
+// completeHeaders reads the whole value wherever a header was not enough. It notes why, so that later hits save this round trip.
+func (c *Cache) completeHeaders(ctx context.Context, l *lookup, r *readSet, trustedSince time.Time) {
+	for i, a := range r.answers {
+		switch p := r.places[i]; {
+		case a.word == wordUnsupported:
+			c.lacksGetRange.Store(true)
+			r.add(place{key: p.key})
+		case p.header && len(a.value) == headerBytes && !hasHeader(a.value):
+			l.typed.inheritsBytes.Store(true)
+			r.add(place{key: p.key})
+		}
+	}
+	if added := r.places[len(r.answers):]; len(added) > 0 {
+		r.answers = append(r.answers, c.read(ctx, l, added, trustedSince)...)
+	}
+}
+
 // isUnchanged reports whether all inherited keys still have their versions.
 func (l *lookup) isUnchanged(r *readSet) bool {
 	for _, k := range l.lineage.keys {
-		a := r.answerAt(place{key: k.key})
+		hasWholeValue := r.find(place{key: k.key}) >= 0
+		a := r.answerAt(place{key: k.key, header: !hasWholeValue})
 		if a.word != wordHit || versionOf(a.value) != k.version {
 			return false
 		}

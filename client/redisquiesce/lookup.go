@@ -20,48 +20,43 @@ const (
 	outcomeStale         // the value may be too old, and is returned only if no load answers
 )
 
-// lookup is the first look at a key. Its want is ready for a load.
+// lookup is the first look at a key. Its request is ready for a load.
 type lookup struct {
-	want
+	request
 	outcome outcome
 	stored  []byte
 	err     error // of Redis
 
-	patientUntil time.Time // when Redis has had its part of the caller's time; zero if the context says that
+	redisDeadline time.Time // when Redis has had its part of the caller's time; zero if the context says that
 
 	loadedMs int64     // see entry
 	validAt  time.Time // see entry
 	local    bool      // the value comes from memory
 	lineage  lineage   // of the value, unless it need not be checked
 	sideKey  string    // if the value belongs to another version
+
+	served *entry // what a miss has got in the end, or nil
 }
 
-func newLookup(w *want, slot string) lookup {
-	l := lookup{want: *w}
+func newLookup(req *request, slot string) lookup {
+	l := lookup{request: *req}
 	l.binding = binding{slot: slot}
-	if w.isTyped() {
-		l.prefix = w.typed.basePrefix
+	if req.isTyped() {
+		l.prefix = req.typed.basePrefix
 	}
 	return l
 }
 
-// lookUp reads the values of some keys of one cache, and decides whether they count.
-func (c *Cache) lookUp(ctx context.Context, wants ...want) []lookup {
-	lookups := make([]lookup, len(wants))
-	for i := range wants {
-		lookups[i] = newLookup(&wants[i], wants[i].key)
-	}
-	c.resolve(ctx, lookups)
-	return lookups
-}
+// skipsRedis reports whether the value must be loaded without a lease.
+func (l *lookup) skipsRedis() bool { return l.uncached || l.err != nil }
 
-// patience returns the context for a command to Redis. It is made only when it is needed, because its timer would take a large part
+// redisBudget returns the context for a command to Redis. It is made only when it is needed, because its timer would take a large part
 // of the time of a hit from memory.
-func (l *lookup) patience(ctx context.Context) (context.Context, context.CancelFunc) {
-	if l.patientUntil.IsZero() {
+func (l *lookup) redisBudget(ctx context.Context) (context.Context, context.CancelFunc) {
+	if l.redisDeadline.IsZero() {
 		return ctx, func() {}
 	}
-	return context.WithDeadlineCause(ctx, l.patientUntil, errSlow)
+	return context.WithDeadlineCause(ctx, l.redisDeadline, errSlow)
 }
 
 // resolve reads the keys of new lookups, and sets their outcomes.
@@ -76,10 +71,15 @@ func (c *Cache) resolve(ctx context.Context, lookups []lookup) {
 	}
 }
 
-// lookAgain is lookUp for a reader that has waited for a lease.
-func (c *Cache) lookAgain(ctx context.Context, wants ...want) []lookup {
-	wants[0].skipMemory = true
-	return c.lookUp(ctx, wants...)
+// lookAgain looks some keys up in Redis itself, for a reader that has waited.
+func (c *Cache) lookAgain(ctx context.Context, requests ...request) []lookup {
+	lookups := make([]lookup, len(requests))
+	for i := range requests {
+		lookups[i] = newLookup(&requests[i], requests[i].key)
+		lookups[i].skipMemory = true
+	}
+	c.resolve(ctx, lookups)
+	return lookups
 }
 
 // readSlots reads and judges the values of some lookups, in one round trip with their tokens.
@@ -168,7 +168,7 @@ func (c *Cache) judge(l *lookup, d demand, r *readSet) {
 	a := r.answerAt(place{key: l.slot})
 	l.err = a.err
 	l.local = a.local
-	if err := c.bindTokens(&l.want, r); err != nil {
+	if err := c.bindTokens(&l.request, r); err != nil {
 		l.err = err
 		l.uncached = true
 		return
@@ -186,7 +186,7 @@ func (c *Cache) judge(l *lookup, d demand, r *readSet) {
 	}
 	if !l.accepts(a.value) {
 		if l.isRecentOfOtherType(a.value, d.clock) {
-			l.sideKey = c.sideKeyOf(&l.want)
+			l.sideKey = c.sideKeyOf(&l.request)
 		}
 		return
 	}
@@ -257,6 +257,7 @@ func (c *Cache) entryFrom(l *lookup) entry {
 // hit counts and returns a value that may be used.
 func (c *Cache) hit(l *lookup) entry {
 	c.counts.hits.Add(1)
+	l.usage.hits.Add(1)
 	if l.local {
 		c.counts.memoryHits.Add(1)
 	}
@@ -264,5 +265,6 @@ func (c *Cache) hit(l *lookup) entry {
 	e := c.entryFrom(l)
 	e.hit = true
 	e.validAt = l.validAt
+	c.remember(&l.request, e)
 	return e
 }

@@ -3,6 +3,7 @@ package redisquiesce
 import (
 	"context"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -21,7 +22,7 @@ func InMemory(bytes int64) CacheOption { return func(o *cacheOptions) { o.memory
 
 func (c *Cache) openMemory() {
 	c.memory = tracking.New(tracking.Config{Client: c.client, Bytes: uint64(c.o.memoryBytes), Timeout: c.o.answer, Log: c.o.log,
-		Host: trackingHost{c}})
+		HeaderBytes: headerBytes, Host: trackingHost{c}})
 
 	if app := c.app; app != nil {
 		app.Total("cache_memory_hits", "Hits that came from the memory of the process.", c.counts.memoryHits.Load)
@@ -38,26 +39,26 @@ func (c *Cache) read(ctx context.Context, l *lookup, places []place, trustedSinc
 		}
 	}
 
-	ctx, cancel := l.patience(ctx)
+	ctx, cancel := l.redisBudget(ctx)
 	defer cancel()
 	return c.get(ctx, places)
 }
 
 // readMemory returns nil if the memory cannot serve in time. A watermark says nothing about the state of Redis before it was
-// trusted, so even a want with AllowStale needs a memory that is current as of trustedSince.
+// trusted, so even a request with AllowStale needs a memory that is current as of trustedSince.
 func (c *Cache) readMemory(ctx context.Context, l *lookup, places []place, trustedSince time.Time) []answer {
 	asOf := time.Now()
 	if l.allowStale > 0 {
 		asOf = latest(l.memoryAsOf(), trustedSince)
 	}
-	deadline := l.patientUntil
+	deadline := l.redisDeadline
 	if deadline.IsZero() {
 		deadline, _ = ctx.Deadline()
 	}
 
 	reads := make([]tracking.Read, 0, 4) // most lookups fit on the stack
 	for _, p := range places {
-		reads = append(reads, tracking.Read{Place: tracking.Place{Key: p.key, Field: p.field}})
+		reads = append(reads, tracking.Read{Place: tracking.Place{Key: p.key, Field: p.field, Header: p.header}})
 	}
 	if !c.memory.Read(ctx, reads, asOf, deadline) {
 		return nil
@@ -84,6 +85,24 @@ type trackingHost struct{ cache *Cache }
 
 func (h trackingHost) Go(work func(context.Context)) {
 	h.cache.inBackground(func(ctx context.Context) { work(context.WithValue(ctx, dispensableKey{}, true)) })
+}
+
+// PrefixOf leaves side keys out, because their prefix would report each change of a guard too.
+func (h trackingHost) PrefixOf(key string) (string, bool) {
+	if prefix, found := h.cache.templatePrefixOf(key); found {
+		return prefix, true
+	}
+	return tracking.GuessPrefix(key), !strings.HasPrefix(key, h.cache.o.guardPrefix)
+}
+
+// templatePrefixOf returns the text before the first column of a typed template that may have a key.
+func (c *Cache) templatePrefixOf(key string) (string, bool) {
+	for _, prefix := range c.templates.Range {
+		if strings.HasPrefix(key, prefix.(string)) {
+			return prefix.(string), true
+		}
+	}
+	return "", false
 }
 
 func (h trackingHost) Dial(ctx context.Context, o *redis.Options) (net.Conn, error) {

@@ -23,6 +23,7 @@ type entry struct {
 	validAt  time.Time // when it was last known to be current
 	stale    bool      // it was read from Redis, and may be older than the bound
 	private  bool      // it was read in the caller's transaction, so nobody else may get it or its error
+	outage   bool      // the load has failed without learning the state of the row
 
 	// These say where the value is cached, for an outer value that depends on it.
 	slot          string

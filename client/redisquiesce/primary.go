@@ -40,22 +40,14 @@ func (c *Cache) withPrimary(ctx context.Context, unguarded []string) context.Con
 	return context.WithValue(ctx, primaryKey{}, sync.OnceValue(mayHaveChanged))
 }
 
-// unlessChanged returns the argument of withPrimary for keys with leases.
-func unlessChanged(changed bool, keys ...string) []string {
-	if changed {
-		return nil
-	}
-	return keys
-}
-
 // isHinted reports whether a hint covers one of some keys. It returns true if Redis refuses or does not answer.
 func (c *Cache) isHinted(ctx context.Context, keys []string) bool {
-	patient, cancel := patience(ctx)
+	budget, cancel := redisBudget(ctx)
 	defer cancel()
 	send := func(ctx context.Context) []answer {
 		n, err := readHints.Run(ctx, c.client, []string{hintsKey}, keys).Int64()
 		return []answer{{n: n, err: err}}
 	}
-	a := c.ask(patient, exchange{keys: []string{hintsKey}, send: send})[0]
+	a := c.ask(budget, exchange{keys: []string{hintsKey}, send: send})[0]
 	return a.err != nil || a.n == 1
 }

@@ -6,7 +6,10 @@ import (
 )
 
 // place is a string in Redis, or a field of a hash.
-type place struct{ key, field string }
+type place struct {
+	key, field string
+	header     bool // only the first headerBytes of the string, which are empty if it is missing
+}
 
 // readSet has the places that one round trip reads, each once, and then their answers.
 type readSet struct {

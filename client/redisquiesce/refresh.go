@@ -13,11 +13,6 @@ const (
 	refreshWaitMax = time.Second
 )
 
-var (
-	errNoSlot     = errors.New("all extra loads are in use")
-	errSlotUnused = errors.New("no load has used the slot")
-)
-
 // extraLoads limits the loads that a Cache can do without: those of values that Redis still has, and those whose callers have run out
 // of time. It also notices when they get no answers, so that only the first callers wait for a MySQL that hangs.
 type extraLoads struct {
@@ -45,7 +40,7 @@ func (x *extraLoads) begin() bool {
 // await is begin for a caller that waits for a slot until its context ends.
 func (x *extraLoads) await(ctx context.Context) bool {
 	if ctx.Err() != nil {
-		return false
+		return x.begin()
 	}
 
 	select {
@@ -66,14 +61,14 @@ func (x *extraLoads) noteStart() {
 	x.running++
 }
 
-// end takes the error of a load.
+// end takes the error of a load that has met an outage, and otherwise nil.
 func (x *extraLoads) end(err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.running--
 	<-x.slots
 	switch {
-	case isAnswer(err):
+	case err == nil:
 		x.silentSince = time.Now()
 		x.canceledAt = time.Time{}
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
@@ -81,8 +76,8 @@ func (x *extraLoads) end(err error) {
 	}
 }
 
-// patience returns a context that ends when its caller should take the stale value.
-func (x *extraLoads) patience(ctx context.Context) (context.Context, context.CancelFunc) {
+// deadline returns the time at which a caller should take the stale value.
+func (x *extraLoads) deadline(ctx context.Context) time.Time {
 	wait := refreshWaitMax
 	if deadline, limited := ctx.Deadline(); limited {
 		wait = min(wait, time.Until(deadline)/refreshPart)
@@ -92,12 +87,7 @@ func (x *extraLoads) patience(ctx context.Context) (context.Context, context.Can
 	if !x.isIdle() {
 		wait -= time.Since(x.silentSince)
 	}
-	return context.WithTimeout(ctx, wait)
-}
-
-// isAnswer reports whether a load with this error has learned the present state of its row.
-func isAnswer(err error) bool {
-	return err == nil || errors.Is(err, ErrNotFound) || errors.Is(err, errNotEncoded)
+	return time.Now().Add(wait)
 }
 
 // needsRefresh reports whether a lookup needs an extra load. The inner reads of an extra load run in its slot, like those of a miss.
@@ -105,46 +95,11 @@ func (l *lookup) needsRefresh() bool {
 	return l.outcome == outcomeStale && (l.caller == nil || !l.caller.extra)
 }
 
-// refresh loads a stale value again, or returns it if no load answers in time. It returns false if the caller should look again.
-func (c *Cache) refresh(ctx context.Context, l *lookup) (e entry, ok bool, err error) {
-	waiting, stop := c.extra.patience(ctx)
-	defer stop()
-	if waiting.Err() != nil && !l.mayOutliveCaller() {
-		return c.staleEntry(l), true, nil
-	}
-
-	s, err := c.join(ctx, l.want, flightOptions{optional: true})
-	if errors.Is(err, errNoSlot) && c.extra.await(waiting) {
-		s, err = c.join(ctx, l.want, flightOptions{optional: true, reserved: true})
-		if !s.first {
-			c.extra.end(errSlotUnused)
-		}
-	}
-	if err != nil {
-		return c.staleEntry(l), true, nil
-	}
-	defer c.leave(ctx, s)
-
-	patient, cancel := patience(waiting)
-	defer cancel()
-	if !s.await(waiting, patient) || !isAnswer(s.err) && !s.values.spoiled() {
-		return c.staleEntry(l), true, nil
-	}
-	return s.result(l.want)
-}
-
-// refreshLater begins to load a stale value again if a slot is free, and does not wait for it.
-func (c *Cache) refreshLater(ctx context.Context, l *lookup) {
-	if s, err := c.join(ctx, l.want, flightOptions{optional: true}); err == nil {
-		c.leave(ctx, s)
-	}
-}
-
-func (c *Cache) staleEntry(l *lookup) entry {
+func (c *Cache) staleEntry(l *lookup) *entry {
 	c.counts.stale.Add(1)
 	l.bound.staleReads.Add(1)
 
 	e := c.entryFrom(l)
 	e.stale = true
-	return e
+	return &e
 }

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
+	"net"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -13,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/internal/statement"
 )
 
@@ -25,11 +28,10 @@ var errNoConnection = errors.New("the loader timed out while all connections of 
 
 // scope is one running call of a loader. The loader's context has it, so that its statements and its reads of other caches are known.
 type scope struct {
-	cache   *Cache
-	parent  *scope
-	wants   []want
-	leaseID string // of a load of several keys, or ""
-	extra   bool   // it is an extra load, or a part of one
+	cache    *Cache
+	parent   *scope
+	requests []request
+	extra    bool // it is an extra load, or a part of one
 
 	statements  *statement.Trace
 	observe     statement.Observer
@@ -39,6 +41,7 @@ type scope struct {
 	mu           sync.Mutex
 	lineage      lineage
 	readsCaches  bool
+	innerOutage  bool   // a read of another cache has met an outage
 	unverifiable bool   // it has read a value whose changes no reader could notice
 	obstacle     string // says why, if the cause will come back
 }
@@ -54,29 +57,31 @@ func scopeOf(ctx context.Context) *scope {
 	return s
 }
 
-// loadEntries returns an entry for each want, in the same order.
-type loadEntries func(ctx context.Context, wants []want) ([]entry, error)
+// batchLoader returns an entry for each request, in the same order.
+type batchLoader func(ctx context.Context, requests []request) ([]entry, error)
 
-// loadOne is loadAll for the want's own loader.
-func (c *Cache) loadOne(ctx context.Context, w want) (entry, error) {
-	entries, err := c.loadAll(ctx, []want{w}, "", func(ctx context.Context, _ []want) ([]entry, error) {
-		e, err := w.load(ctx)
-		return []entry{e}, err
-	})
+// loadOne is loadAll for the request's own loader.
+func (c *Cache) loadOne(ctx context.Context, req request) (entry, error) {
+	entries, err := c.loadAll(ctx, []request{req}, loadSingle)
 	return entries[0], err
 }
 
+func loadSingle(ctx context.Context, requests []request) ([]entry, error) {
+	e, err := requests[0].load(ctx)
+	return []entry{e}, err
+}
+
 // loadAll calls a loader in a scope of its own, and returns entries that are ready to be stored. After an error, they say only whether
-// the error is private.
-func (c *Cache) loadAll(ctx context.Context, wants []want, leaseID string, load loadEntries) ([]entry, error) {
+// the error is private, and whether it is an outage.
+func (c *Cache) loadAll(ctx context.Context, requests []request, load batchLoader) ([]entry, error) {
 	began := time.Now()
-	loadedMs := wants[0].bound.nowMs()
-	ctx, s := c.openScope(ctx, wants, leaseID)
+	loadedMs := requests[0].bound.nowMs()
+	ctx, s := c.openScope(ctx, requests)
 	entries, err := s.call(ctx, load)
 
 	private := s.statements.UsedOlderTransaction() || errors.Is(err, sql.ErrTxDone)
 	if err != nil {
-		return slices.Repeat([]entry{{private: private}}, len(wants)), s.explain(err)
+		return slices.Repeat([]entry{{private: private, outage: s.isOutage(err)}}, len(requests)), s.explain(err)
 	}
 
 	for i := range entries {
@@ -87,20 +92,20 @@ func (c *Cache) loadAll(ctx context.Context, wants []want, leaseID string, load 
 		e.validAt = began
 		e.loadedMs = loadedMs
 		e.private = private
-		e.slot = wants[i].slot
-		e.tokenVersions = wants[i].tokenVersions
-		if wants[i].prefix != "" {
-			s.finish(&wants[i], e)
+		e.slot = requests[i].slot
+		e.tokenVersions = requests[i].tokenVersions
+		if requests[i].prefix != "" {
+			s.finish(&requests[i], e)
 		}
 	}
 	return entries, nil
 }
 
-func (c *Cache) openScope(ctx context.Context, wants []want, leaseID string) (context.Context, *scope) {
-	w := &wants[0]
-	s := &scope{cache: c, parent: w.caller, wants: wants, leaseID: leaseID, extra: w.extra}
-	if w.isTyped() && !c.bypasses(ctx) {
-		s.observe = w.typed.observe
+func (c *Cache) openScope(ctx context.Context, requests []request) (context.Context, *scope) {
+	req := &requests[0]
+	s := &scope{cache: c, parent: req.caller, requests: requests, extra: req.extra}
+	if req.isTyped() && !c.bypasses(ctx) {
+		s.observe = req.typed.observe
 	}
 	if c.app != nil {
 		s.waitsBefore = c.app.ConnectionWaits()
@@ -116,20 +121,24 @@ func (c *Cache) openScope(ctx context.Context, wants []want, leaseID string) (co
 	}
 
 	// A cache without a bound makes extra loads too, for a strict inner cache.
-	isPartOfBatch := s.parent != nil && s.parent.loads(c, w.key)
-	if w.extra && w.bound != nil && !isPartOfBatch {
-		w.bound.loads.Add(1)
+	isPartOfBatch := s.parent != nil && s.parent.loads(c, req.key)
+	if req.extra && req.bound != nil && !isPartOfBatch {
+		req.bound.loads.Add(1)
 	}
 
-	ctx, s.statements = statement.Start(ctx, outer, s.observe)
-	if w.running != nil {
-		w.running.Store(s)
+	ctx, s.statements = statement.Start(ctx, outer, s.observe, func() {
+		if req.job != nil && !s.ended.Load() {
+			req.job.makePrivate()
+		}
+	})
+	if req.job != nil {
+		req.job.running.Store(s)
 	}
 	return context.WithValue(ctx, scopeKey{}, s), s
 }
 
 // call runs the loader within its time limit, and returns its panic as an error.
-func (s *scope) call(ctx context.Context, load loadEntries) (entries []entry, err error) {
+func (s *scope) call(ctx context.Context, load batchLoader) (entries []entry, err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cache.o.load)
 	defer cancel()
 	defer s.ended.Store(true)
@@ -139,8 +148,30 @@ func (s *scope) call(ctx context.Context, load loadEntries) (entries []entry, er
 		}
 	}()
 
-	return load(ctx, s.wants)
+	return load(ctx, s.requests)
 }
+
+// isOutage reports whether a loader has failed because its source is unavailable. Any other error is its verdict on the row, such as
+// "account suspended", which a stale value must not hide.
+func (s *scope) isOutage(err error) bool {
+	is := func(target error) bool { return errors.Is(err, target) }
+	if slices.ContainsFunc(verdicts, is) {
+		return false
+	}
+	if slices.ContainsFunc(outages, is) || errors.As(err, new(net.Error)) || s.statements.HasFailed() {
+		return true
+	}
+
+	// If none of the loader's reads was visible, nothing shows that they have succeeded.
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.innerOutage || !s.statements.HasQueried() && !s.readsCaches
+}
+
+var (
+	verdicts = []error{ErrNotFound, sql.ErrNoRows, errNotEncoded}
+	outages  = []error{context.Canceled, context.DeadlineExceeded, driver.ErrBadConn, sql.ErrConnDone, sql.ErrTxDone, client.ErrStopping, errPanic}
+)
 
 // explain adds the likely cause to a timeout. database/sql does not say who waits for a connection, so it is inferred: somebody has
 // begun to wait during the load, and the loader has no connection. s may be nil.
@@ -155,40 +186,43 @@ func (s *scope) explain(err error) error {
 }
 
 // finish gives a typed value its header and its lineage, and limits its life by what the loader has read.
-func (s *scope) finish(w *want, e *entry) {
+func (s *scope) finish(req *request, e *entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := w.typed
+	t := req.typed
 	s.warn(t, e)
 
 	switch {
-	case s.lineage.partial && len(s.wants) > 1: // the next batches are smaller, so that each value gets its whole lineage
+	case s.lineage.partial && len(s.requests) > 1: // the next batches are smaller, so that each value gets its whole lineage
 		e.ttl = 0
-		t.batchKeysMax.Store(int64(len(s.wants) / 2))
-	case s.unverifiable, s.lineage.partial && (w.bound.isStrict() || s.lineage.hasStrict()):
+		t.batchKeysMax.Store(int64(len(s.requests) / 2))
+	case s.unverifiable, s.lineage.partial && (req.bound.isStrict() || s.lineage.hasStrict()):
 		e.ttl = 0
 	case s.lineage.partial:
 		left := cmp.Or(t.maxStale, maxStaleDefault) - time.Since(e.validAt)
 		e.ttl = min(e.ttl, max(0, left.Truncate(time.Millisecond)))
 	}
-	if w.slot != w.key {
+	if req.slot != req.key {
 		e.ttl = min(e.ttl, sideFor)
 	}
 
 	if !s.readsCaches && !t.allowsStale {
-		copy(e.value, newHeader(w.prefix, e.loadedMs, t.id[0]))
+		copy(e.value, newHeader(req.prefix, e.loadedMs, t.id[0]))
 		return
 	}
 	parts := contents{typeID: []byte(t.id), lineage: s.lineage.encode(), row: e.value[headerBytes:]}
-	e.value = parts.appendEnvelope(newHeader(envelopePrefix(w.prefix), e.loadedMs, t.id[0]))
+	e.value = parts.appendEnvelope(newHeader(envelopePrefix(req.prefix), e.loadedMs, t.id[0]))
 }
 
 // warn logs what the cache cannot follow about a loader. The caller holds mu.
 func (s *scope) warn(t *valueType, e *entry) {
-	if s.obstacle != "" && !e.private {
+	if e.private {
+		t.warn("a value is not cached, because its loader reads in the caller's transaction; "+
+			"read the cache before the transaction begins, or pass redisquiesce.Bypass(ctx)", "")
+	} else if s.obstacle != "" {
 		t.warn("a value is not cached, because its loader "+s.obstacle, "")
 	}
-	if s.lineage.partial && len(s.wants) == 1 {
+	if s.lineage.partial && len(s.requests) == 1 {
 		t.warn("a loader reads too many cached keys, so its values are cached for at most MaxStale. "+
 			"Pass redisquiesce.Bypass(ctx) to those reads, and cover their tables with DependsOn", "", "limit", lineageKeysMax)
 	}
@@ -202,55 +236,46 @@ func (s *scope) warn(t *valueType, e *entry) {
 
 // loads reports whether a key is among those of the scope.
 func (s *scope) loads(c *Cache, key string) bool {
-	return s.cache == c && slices.ContainsFunc(s.wants, func(w want) bool { return w.key == key })
+	return s.cache == c && slices.ContainsFunc(s.requests, func(req request) bool { return req.key == key })
 }
 
 // admit prepares the reads that the loader makes in a cache. It returns ErrCycle if they ask for all keys of a running load.
-func (s *scope) admit(ctx context.Context, c *Cache, wants []want) error {
-	asked := make(map[string]bool, len(wants))
-	for i := range wants {
-		w := &wants[i]
-		asked[w.key] = true
-		w.caller = s
-		w.allowStale = 0 // the outer value would keep a stale value for much longer
-		w.bound = w.bound.tightenedTo(s.wants[0].bound)
+func (s *scope) admit(ctx context.Context, c *Cache, requests []request) error {
+	asked := make(map[string]bool, len(requests))
+	for i := range requests {
+		req := &requests[i]
+		asked[req.key] = true
+		req.caller = s
+		req.allowStale = 0 // the outer value would keep a stale value for much longer
+		req.bound = req.bound.tightenedTo(s.requests[0].bound)
 	}
 
 	var path []string
 	for outer := s; outer != nil; outer = outer.parent {
-		path = slices.Insert(path, 0, outer.wants[0].key)
-		if t := wants[0].typed; t != nil && t == outer.wants[0].typed {
+		path = slices.Insert(path, 0, outer.requests[0].key)
+		if t := requests[0].typed; t != nil && t == outer.requests[0].typed {
 			t.recursive.Store(true)
 		}
 
-		shared := outer.among(c, asked)
-		if len(shared) == len(outer.wants) {
+		hasOtherKeys := slices.ContainsFunc(outer.requests, func(req request) bool { return !asked[req.key] })
+		if outer.cache == c && !hasOtherKeys {
 			return fmt.Errorf("%w: %s needs %s", ErrCycle, strings.Join(path, " needs "), path[0])
 		}
 
 		// One row of a batch may refer to another, as in a tree. The inner read must not wait for the batch's own lease.
-		if len(shared) > 0 && outer.leaseID != "" {
-			c.giveBack(ctx, shared, outer.leaseID)
+		if j := outer.requests[0].job; j != nil && outer.cache == c {
+			j.releaseLeases(ctx, func(key string) bool { return asked[key] })
 		}
 	}
 	return nil
 }
 
-// among returns the wants of the scope that have one of some keys.
-func (s *scope) among(c *Cache, keys map[string]bool) (shared []want) {
-	for i := range s.wants {
-		if s.cache == c && keys[s.wants[i].key] {
-			shared = append(shared, s.wants[i])
-		}
-	}
-	return shared
-}
-
 // inherit adds the result of an inner read to the lineage.
-func (s *scope) inherit(c *Cache, w *want, e entry, err error) {
+func (s *scope) inherit(c *Cache, req *request, e entry, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.readsCaches = true
+	s.innerOutage = s.innerOutage || e.outage
 
 	stored, ttl := c.stored(e)
 	isStorable := ttl > 0 && !e.private
@@ -268,10 +293,10 @@ func (s *scope) inherit(c *Cache, w *want, e entry, err error) {
 
 	s.lineage.addKeys(keyVersion{e.slot, versionOf([]byte(stored))})
 	s.lineage.addKeys(e.tokenVersions...)
-	if w.bound != nil {
-		s.lineage.addAge(w.bound.inheritedName(), e.loadedMs)
+	if req.bound != nil {
+		s.lineage.addAge(req.bound.inheritedName(), e.loadedMs)
 	}
-	if w.isTyped() {
+	if req.isTyped() {
 		inner, _ := decodeLineage(contentsOf(e.value).lineage) // a damaged lineage would have been a miss
 		s.lineage.merge(inner)
 		s.unverifiable = s.unverifiable || inner.partial // the short lives of the two values would add up

@@ -35,9 +35,9 @@ func (c *Cache) keepTokens(ctx context.Context, ttls map[string]time.Duration) (
 	var calls []scriptCall
 	for key, ttl := range ttls {
 		keys = append(keys, key)
-		calls = append(calls, c.callOf(key, newHeader(prefixOf(rand.Uint64()), 0, 0), ttl.Milliseconds()))
+		calls = append(calls, c.callOf(keepToken, key, newHeader(prefixOf(rand.Uint64()), 0, 0), ttl.Milliseconds()))
 	}
-	return keys, c.runMany(ctx, keepToken, calls)
+	return keys, c.runMany(ctx, calls)
 }
 
 // createTokens adds the tokens that a read has found missing. They outlast one load, and the fill prolongs them.
@@ -54,7 +54,7 @@ func (c *Cache) createTokens(ctx context.Context, lookups []lookup, r *readSet) 
 		return
 	}
 
-	ctx, cancel := lookups[0].patience(ctx)
+	ctx, cancel := lookups[0].redisBudget(ctx)
 	defer cancel()
 	keys, answers := c.keepTokens(ctx, missing)
 	for i, key := range keys {
@@ -62,29 +62,16 @@ func (c *Cache) createTokens(ctx context.Context, lookups []lookup, r *readSet) 
 	}
 }
 
-// prolongTokens lets tokens live as long as the entries that depend on them. It does not wait for Redis.
-func (c *Cache) prolongTokens(wants []want, entries []entry) {
-	ttls := map[string]time.Duration{}
-	for i, w := range wants {
-		for _, key := range w.tokens {
-			if entries[i].ttl > ttls[key] {
-				ttls[key] = entries[i].ttl
-			}
-		}
-	}
-	c.keepTokens(ended, ttls)
-}
-
-// bindTokens computes the prefix of a want from its tokens.
-func (c *Cache) bindTokens(w *want, r *readSet) error {
-	keys := w.tokenKeys()
+// bindTokens computes the prefix of a request from its tokens.
+func (c *Cache) bindTokens(req *request, r *readSet) error {
+	keys := req.tokenKeys()
 	if len(keys) == 0 {
 		return nil
 	}
 
 	fingerprint := fnv.New64a()
-	fingerprint.Write([]byte(w.typed.basePrefix))
-	w.tokenVersions = make([]keyVersion, len(keys))
+	fingerprint.Write([]byte(req.typed.basePrefix))
+	req.tokenVersions = make([]keyVersion, len(keys))
 
 	for i, key := range keys {
 		a := r.answerAt(place{key: key})
@@ -97,9 +84,9 @@ func (c *Cache) bindTokens(w *want, r *readSet) error {
 		}
 
 		fingerprint.Write(a.value[:headerBytes])
-		w.tokenVersions[i] = keyVersion{key, versionOf(a.value)}
+		req.tokenVersions[i] = keyVersion{key, versionOf(a.value)}
 	}
 
-	w.prefix = prefixOf(fingerprint.Sum64())
+	req.prefix = prefixOf(fingerprint.Sum64())
 	return nil
 }

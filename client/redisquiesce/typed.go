@@ -1,7 +1,6 @@
 package redisquiesce
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -34,6 +33,7 @@ type Typed[K comparable, V any] struct {
 	bound        *bound // may be nil
 	codec        valueCodec[V]
 	valueType    valueType
+	usage        *usage
 	ttl          time.Duration
 	load         func(context.Context, K) (V, error)
 	o            typedOptions
@@ -66,12 +66,13 @@ func NewTyped[K comparable, V any](cache *Cache, template string, ttl time.Durat
 	if err := t.prepare(options); err != nil {
 		return nil, fmt.Errorf("typed cache %q: %w: %w", template, ErrValue, err)
 	}
+	t.usage = cache.newUsage(template)
 	if cache.disabled {
 		return t, nil
 	}
 
 	for _, text := range append([]string{template}, t.o.dependsOn...) {
-		cache.templates.Store(text, true)
+		cache.templates.Store(text, keytemplate.Prefix(text))
 	}
 	if t.o.allowStale > 0 {
 		cache.memory.PingEvery(t.o.allowStale / pingPart)
@@ -139,43 +140,58 @@ func (t *Typed[K, V]) Get(ctx context.Context, key K) (V, error) {
 }
 
 func (t *Typed[K, V]) get(ctx context.Context, key K) (value V, found bool, err error) {
-	w := t.wantOf(key)
-	e, err := t.cache.fetch(ctx, w)
+	req := t.requestOf(key)
+	if req.neverCached {
+		t.warnOnce("a key is never cached, because Quiesce might spell it differently; keep its texts short, without braces, control characters "+
+			"and trailing spaces, and put a column that may contain the separator or % last in the template", "")
+	}
+
+	e, err := t.cache.fetchOne(ctx, req)
 	switch {
 	case errors.Is(err, errNotEncoded):
 		return t.loadValue(ctx, key)
 	case err != nil:
 		return value, false, err
 	}
-	return t.read(ctx, key, w.key, e)
+	return t.read(ctx, key, req.key, e)
 }
 
 // GetMany is Get for up to [FetchKeysMax] keys, which it reads from Redis together. Keys without a row are missing in the
 // result. load returns the same values as the cache's own load, for several keys at once. If it is nil, they are loaded
-// one by one.
+// one by one. What was loaded stays cached even if the call then fails.
 func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.Context, []K) (map[K]V, error)) (map[K]V, error) {
 	byName := make(map[string]K, len(keys))
-	wants := make([]want, 0, len(keys))
+	requests := make([]request, 0, len(keys))
 	for _, key := range keys {
-		w := t.wantOf(key)
-		if _, repeated := byName[w.key]; !w.neverCached && !repeated {
-			byName[w.key] = key
-			wants = append(wants, w)
+		req := t.requestOf(key)
+		if _, repeated := byName[req.key]; !req.neverCached && !repeated {
+			byName[req.key] = key
+			req.ofGetMany = true
+			requests = append(requests, req)
 		}
 	}
-	slices.SortFunc(wants, func(a, b want) int { return strings.Compare(a.key, b.key) })
+	slices.SortFunc(requests, func(a, b request) int { return strings.Compare(a.key, b.key) })
 
-	entries, err := t.cache.fetchMany(ctx, wants, t.batchKeysMax(load != nil), func(ctx context.Context, wants []want) ([]entry, error) {
-		missing := make([]K, len(wants))
-		for i := range wants {
-			missing[i] = byName[wants[i].key]
+	var loadBatch batchLoader
+	if load != nil {
+		loadBatch = func(ctx context.Context, requests []request) ([]entry, error) {
+			missing := make([]K, len(requests))
+			for i := range requests {
+				missing[i] = byName[requests[i].key]
+			}
+			return t.loadEntries(ctx, missing, requests, load)
 		}
-		return t.loadEntries(ctx, missing, wants, load)
-	})
+	}
+	fetched := make([]entry, len(requests))
+	err := t.cache.fetch(ctx, requests, fetched, loadBatch)
 	if err != nil && !errors.Is(err, errNotEncoded) {
 		return nil, fmt.Errorf("get %d keys %s: %w", len(keys), t.template, err)
 	}
 
+	entries := make(map[string]entry, len(requests))
+	for i := range requests {
+		entries[requests[i].key] = fetched[i]
+	}
 	values := make(map[K]V, len(keys))
 	for _, key := range keys {
 		value, found, err := t.readOrGet(ctx, key, entries)
@@ -189,24 +205,16 @@ func (t *Typed[K, V]) GetMany(ctx context.Context, keys []K, load func(context.C
 	return values, nil
 }
 
-// batchKeysMax returns for how many keys a GetMany takes leases at once. In a tree, the loader of one key may need the next one.
-func (t *Typed[K, V]) batchKeysMax(hasBatchLoader bool) int {
-	if !hasBatchLoader && t.valueType.recursive.Load() {
-		return 1
-	}
-	return cmp.Or(int(t.valueType.batchKeysMax.Load()), FetchKeysMax)
-}
-
 // Key returns the Redis key of a key. It returns false for one that is never cached, because the cluster might not remove it:
 // a text that ends in a space, or has a control character, a brace or, before another column, the template's separator.
 func (t *Typed[K, V]) Key(key K) (string, bool) {
-	if w := t.wantOf(key); !w.neverCached {
-		return w.key, true
+	if req := t.requestOf(key); !req.neverCached {
+		return req.key, true
 	}
 	return "", false
 }
 
-func (t *Typed[K, V]) wantOf(key K) want {
+func (t *Typed[K, V]) requestOf(key K) request {
 	load := func(ctx context.Context) (entry, error) { return t.loadEntry(ctx, key) }
 	names, ok := t.appendNames(make([]string, 0, 1+len(t.dependencies)), t.keys, key)
 	for _, dependency := range t.dependencies {
@@ -215,9 +223,9 @@ func (t *Typed[K, V]) wantOf(key K) want {
 		}
 	}
 	if !ok || slices.Contains(names[1:], names[0]) {
-		return want{key: fmt.Sprintf("%s of %#v", t.template, key), neverCached: true, typed: &t.valueType, bound: t.bound, load: load}
+		return request{key: fmt.Sprintf("%s of %#v", t.template, key), neverCached: true, typed: &t.valueType, bound: t.bound, load: load, usage: t.usage}
 	}
-	return want{key: names[0], typed: &t.valueType, tokens: names[1:], bound: t.bound, load: load, allowStale: t.o.allowStale}
+	return request{key: names[0], typed: &t.valueType, tokens: names[1:], bound: t.bound, load: load, usage: t.usage, allowStale: t.o.allowStale}
 }
 
 // appendNames appends the Redis key that a template has for a key, and then its aliases. It returns false if one cannot be used.
@@ -237,7 +245,7 @@ func (t *Typed[K, V]) isRefused(name string) bool {
 
 func (t *Typed[K, V]) readOrGet(ctx context.Context, key K, entries map[string]entry) (V, bool, error) {
 	name, _ := t.Key(key)
-	if e, fetched := entries[name]; fetched {
+	if e := entries[name]; e.found {
 		return t.read(ctx, key, name, e)
 	}
 	return t.get(ctx, key)
@@ -302,27 +310,25 @@ func (t *Typed[K, V]) loadEntry(ctx context.Context, key K) (entry, error) {
 
 // loadEntries uses the load for single keys where the one for many leaves a doubt. If that returns a row under a key that
 // nobody has asked for, a missing key may only be spelled otherwise.
-func (t *Typed[K, V]) loadEntries(ctx context.Context, keys []K, wants []want,
+func (t *Typed[K, V]) loadEntries(ctx context.Context, keys []K, requests []request,
 	load func(context.Context, []K) (map[K]V, error)) (entries []entry, err error) {
-	var values map[K]V
-	if load != nil {
-		if values, err = load(ctx, slices.Clone(keys)); err != nil {
-			return nil, err
-		}
+	values, err := load(ctx, slices.Clone(keys))
+	if err != nil {
+		return nil, err
 	}
 
 	unasked := maps.Clone(values)
 	for _, key := range keys {
 		delete(unasked, key)
 	}
-	complete := load != nil && len(unasked) == 0 && !slices.ContainsFunc(keys, func(key K) bool { return !t.keys.IsPlain(key) })
+	complete := len(unasked) == 0 && !slices.ContainsFunc(keys, func(key K) bool { return !t.keys.IsPlain(key) })
 
 	entries = make([]entry, len(keys))
 	for i, key := range keys {
 		if value, found := values[key]; found || complete {
 			entries[i], err = t.encode(key, value, found)
 		} else {
-			single := wants[i]
+			single := requests[i]
 			single.caller = scopeOf(ctx)
 			entries[i], err = t.cache.loadOne(ctx, single)
 		}

@@ -33,9 +33,9 @@ func (t *Typed[K, V]) maybeCheck(key K, name string, stored []byte) {
 
 func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []byte) {
 	c := t.cache
-	w := t.wantOf(key)
-	w.allowStale = 0
-	fresh, err := c.loadOne(ctx, w)
+	req := t.requestOf(key)
+	req.allowStale = 0
+	fresh, err := c.loadOne(ctx, req)
 
 	// The pause limits the checks, and lets a writer that removes its keys itself do so.
 	if pause(ctx, checkEvery) != nil || err != nil {
@@ -48,7 +48,7 @@ func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []by
 	}
 
 	delivered := c.passBarrier(ctx)
-	if now := c.lookAgain(ctx, w)[0]; !bytes.Equal(now.stored, stored) {
+	if now := c.lookAgain(ctx, req)[0]; !bytes.Equal(now.stored, stored) {
 		return
 	}
 

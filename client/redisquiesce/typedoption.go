@@ -34,7 +34,7 @@ type typedOptions struct {
 // MaxStale sets how old a value may be when the cluster is away or behind: 5 s by default. 0 turns the bound off, and so does a
 // client that is not attached, unless you pass this option or [Strict].
 //
-// While the cluster's watermark is older than d, each key that is read is loaded once in that time. If that load fails, is slow, or
+// While the cluster's watermark is older than d, each key that is read is loaded once in that time. If that load meets an outage, is slow, or
 // finds no free slot of [ExtraLoads] in time, the caller gets the old value, and a metric counts it. A healthy watermark is up to 2.5 s old, so a
 // shorter bound causes loads all the time.
 func MaxStale(d time.Duration) TypedOption {

@@ -211,3 +211,33 @@ func TestDev_WithoutANodeReadsItsOwnWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestTransaction_NobodyWaitsForALoadThatUsesOne(t *testing.T) {
+	t.Parallel()
+	w := newWarehouse(t)
+	tx := w.beginRaised()
+
+	other := make(chan int, 1)
+	got, err := w.stocks.Get(within(t.Context(), func(ctx context.Context, id int) (int, error) {
+		go func() {
+			stock, _ := w.stocks.Get(t.Context(), id)
+			other <- stock
+		}()
+		harness.Until(t, "the other reader to wait", func() bool { return w.cache.Stats().Waiting == 2 })
+		stock, err := readerOf(tx)(ctx, id)
+
+		select {
+		case committed := <-other:
+			if stats := w.cache.Stats(); committed != 0 || stats.Fills != 1 {
+				t.Errorf("the other reader has got %d, want 0 under a lease of its own: %+v", committed, stats)
+			}
+		case <-ctx.Done():
+			t.Error("the other reader waits for the end of this load")
+		}
+		return stock, err
+	}), 1)
+
+	if got != 600 || err != nil || !strings.Contains(w.log.String(), "reads in the caller's transaction") {
+		t.Errorf("the transaction has got %d, want 600 and a warning: %v\n%s", got, err, w.log)
+	}
+}

@@ -45,3 +45,10 @@ func isColumn(token string) bool { return len(token) > 2 && token[0] == '{' }
 
 // Check returns an error if a text is no template.
 func Check(text string) error { return (&Template[any, any]{text: text}).parse() }
+
+// Prefix returns the text with which all keys of a valid template begin.
+func Prefix(text string) string {
+	t := Template[any, any]{text: text}
+	_ = t.parse() // the caller has checked it
+	return t.prefix
+}

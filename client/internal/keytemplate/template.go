@@ -106,6 +106,9 @@ func (t *Template[K, V]) bindKey(key reflect.Type) error {
 		t.parts[0].inKey = field{class: class}
 		return nil
 	}
+	if classOf(key) != classNone && len(t.parts) == 0 {
+		return fmt.Errorf("the key has the type %s, but the template has no column for it; name the column in braces, as in user:{id}", key)
+	}
 	if key.Kind() != reflect.Struct || key.NumField() != len(t.parts) {
 		return fmt.Errorf("the key has the type %s; use an integer, a string or a UUID for one column, and otherwise a struct with one field for each", key)
 	}

@@ -2,6 +2,8 @@ package statement
 
 import (
 	"context"
+	"database/sql/driver"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,17 +19,21 @@ type Trace struct {
 	observe Observer // may be nil
 	began   time.Time
 
-	connections       atomic.Int32
-	queried, borrowed atomic.Bool
+	onBorrow func()
+
+	connections               atomic.Int32
+	queried, borrowed, failed atomic.Bool
 }
 
 type traceKey struct{}
 
-// Start returns the context for a loader, and its trace. parent and observe may be nil.
-func Start(ctx context.Context, parent *Trace, observe Observer) (context.Context, *Trace) {
-	t := &Trace{parent: parent, observe: observe, began: time.Now()}
+// Start returns the context for a loader, and its trace. parent and observe may be nil. onBorrow is called before the loader's first
+// query in an older transaction, and must not block.
+func Start(ctx context.Context, parent *Trace, observe Observer, onBorrow func()) (context.Context, *Trace) {
+	t := &Trace{parent: parent, observe: observe, onBorrow: onBorrow, began: time.Now()}
 	if r, isRequest := ctx.Value(RequestKey{}).(interface{ request() *Request }); isRequest {
 		t.request = r.request()
+		t.request.loader.Store(t)
 	}
 	return context.WithValue(ctx, traceKey{}, t), t
 }
@@ -50,13 +56,33 @@ func (t *Trace) HasConnection() bool { return t.connections.Load() > 0 }
 
 // NoteQuery takes the time at which the transaction of a query began, which is zero outside a transaction. t may be nil.
 func (t *Trace) NoteQuery(txBegan time.Time) {
+	t.noteTransaction(txBegan)
 	for ; t != nil; t = t.parent {
 		t.queried.Store(true)
-		if !txBegan.IsZero() && !txBegan.After(t.began) {
-			t.borrowed.Store(true)
+	}
+}
+
+func (t *Trace) noteTransaction(began time.Time) {
+	for ; t != nil; t = t.parent {
+		isOlder := !began.IsZero() && !began.After(t.began)
+		if isOlder && t.borrowed.CompareAndSwap(false, true) {
+			t.onBorrow()
 		}
 	}
 }
+
+// NoteError takes the result of a call of the driver. It ignores the errors after which database/sql tries again. t may be nil.
+func (t *Trace) NoteError(err error) {
+	if err == nil || errors.Is(err, driver.ErrSkip) || errors.Is(err, driver.ErrBadConn) {
+		return
+	}
+	for ; t != nil; t = t.parent {
+		t.failed.Store(true)
+	}
+}
+
+// HasFailed reports whether a statement of the loader, or its attempt to connect, has failed.
+func (t *Trace) HasFailed() bool { return t.failed.Load() }
 
 // NoteTables passes the tables of a successful query to the observer. t may be nil.
 func (t *Trace) NoteTables(source, query string) {
@@ -87,14 +113,20 @@ type RequestKey struct{}
 
 // Request remembers the last query in the transactions of one request. It reveals a loader that uses such a transaction without
 // passing its own context on, as is usual with GORM.
-type Request struct{ last atomic.Pointer[txQuery] }
+type Request struct {
+	last   atomic.Pointer[txQuery]
+	loader atomic.Pointer[Trace] // that has started last
+}
 
 type txQuery struct{ txBegan, at time.Time }
 
 func (r *Request) request() *Request { return r }
 
 // NoteQuery takes the time at which the transaction of a query began.
-func (r *Request) NoteQuery(txBegan time.Time) { r.last.Store(&txQuery{txBegan, time.Now()}) }
+func (r *Request) NoteQuery(txBegan time.Time) {
+	r.last.Store(&txQuery{txBegan, time.Now()})
+	r.loader.Load().noteTransaction(txBegan)
+}
 
 // Boundary reports whether a statement begins or ends a transaction.
 func Boundary(query string) (begins, ends bool) {

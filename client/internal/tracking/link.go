@@ -2,6 +2,7 @@ package tracking
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -21,14 +22,28 @@ const (
 
 	// copyFor limits the life of a copy. A key that is never read from Redis would look unused to its eviction.
 	copyFor = time.Minute
+
+	// Rounds overlap, so that a reader waits for one round trip instead of up to two. A server that is nearer than nearRoundTrip gets one
+	// round at a time, because larger rounds then save more time than the wait costs.
+	roundsInFlightMax = 64
+	nearRoundTrip     = 250 * time.Microsecond
 )
 
-var errFlushed = errors.New("the server was flushed")
+var (
+	errFlushed = errors.New("the server was flushed")
+	errTimeout = errors.New("the server has not replied in time")
+)
 
 // round is one round trip that readers share.
 type round struct {
 	places    []Place // to fetch; guarded by link.mu until it is sent
 	requested atomic.Bool
+
+	// The sender sets these.
+	sentAt   instant
+	timeout  *time.Timer
+	tracking trackingChange
+	compared chan error // has the result of compareServers; nil if the round needs none
 
 	done      chan struct{}
 	replies   []reply
@@ -43,20 +58,28 @@ type link struct {
 	primary *redis.Client
 	wake    chan struct{}
 
-	working   atomic.Bool
-	currentAt atomic.Int64 // the instant at which the last successful round was sent
-	sentAt    atomic.Int64 // the same for the last round
+	working      atomic.Bool
+	currentAt    atomic.Int64              // the instant at which the last successful round was sent
+	epoch        atomic.Uint64             // changes when invalidations may have been lost
+	comparedPool atomic.Pointer[poolState] // see compareServers
 
-	mu   sync.Mutex
-	next *round
+	mu       sync.Mutex
+	next     *round
+	inFlight []*round // the oldest comes first
+	isNear   bool
 
-	// These belong to the goroutine of run.
-	conn       net.Conn
-	replies    *bufio.Reader
-	fields     []Place // that were fetched
-	ownKey     string  // a key of this primary
-	server     string  // see serverOf
+	// These do not change after the handshake.
+	conn   net.Conn
+	ownKey string // a key of this primary
+	server string // see serverOf
+
+	// These belong to the goroutine that sends.
+	prefixes   []string // whose keys Redis reports
 	comparedAt time.Time
+
+	// These belong to the goroutine that receives.
+	replies *bufio.Reader
+	fields  []Place // that were fetched
 }
 
 func newLink(s *Store, primary *redis.Client, key string) *link {
@@ -77,21 +100,33 @@ func (l *link) join(p Place, fetch bool) (*round, int) {
 
 // request has a round sent as soon as the connection is free.
 func (l *link) request(r *round) {
-	if r.requested.Swap(true) {
-		return
+	if !r.requested.Swap(true) {
+		l.wakeSender()
 	}
+}
+
+func (l *link) wakeSender() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
-// waitingFor returns how long the running round has been without its replies.
+// waitingFor returns how long the oldest round has been without its replies.
 func (l *link) waitingFor() time.Duration {
-	if sentAt := l.sentAt.Load(); sentAt > l.currentAt.Load() {
-		return time.Duration(now() - sentAt)
+	if r := l.oldestRound(); r != nil {
+		return time.Duration(now() - r.sentAt)
 	}
 	return 0
+}
+
+func (l *link) oldestRound() *round {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.inFlight) == 0 {
+		return nil
+	}
+	return l.inFlight[0]
 }
 
 // run connects and serves rounds. After a failure it keeps its place for a while, so that not every read connects again.
@@ -105,6 +140,10 @@ func (l *link) run(ctx context.Context) {
 	err := l.connectAndServe(ctx)
 	hasWorked := l.working.Swap(false)
 	close(l.next.done)
+	for _, r := range l.inFlight {
+		r.timeout.Stop()
+		close(r.done)
+	}
 	if hasWorked {
 		s.items.InvalidateAll()
 	}
@@ -143,79 +182,146 @@ func (l *link) connectAndServe(ctx context.Context) (err error) {
 	if l.store.warned.Swap(false) {
 		l.store.config.Log.Info("keys are tracked again, so hits come from memory")
 	}
+	l.epoch.Store(l.store.epochs.Add(1))
 	l.working.Store(true)
 	return l.serve(ctx)
 }
 
+// serve sends rounds until the connection fails. Another goroutine receives all the time, so that Redis need not buffer invalidations.
 func (l *link) serve(ctx context.Context) error {
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	context.AfterFunc(ctx, func() { _ = l.conn.Close() })
+	helpers.Go(func() {
+		for ctx.Err() == nil {
+			if err := l.receiveRound(); err != nil {
+				fail(err)
+			}
+		}
+	})
+
 	idle := time.NewTicker(time.Duration(l.store.pingEvery.Load()))
 	defer idle.Stop()
-
 	for {
 		select {
 		case <-l.wake:
 			runtime.Gosched() // readers that are ready to run join this round too
 		case <-idle.C:
 			idle.Reset(time.Duration(l.store.pingEvery.Load()))
+			l.next.requested.Store(true)
 		case <-ctx.Done():
-			return ctx.Err()
+			return context.Cause(ctx)
 		}
 
-		r := l.takeRound()
-		err := l.exchange(ctx, r)
-		r.succeeded = err == nil
-		close(r.done)
-		if err != nil {
-			return err
+		r := l.takeRound(func() { fail(errTimeout) })
+		if r == nil {
+			continue
+		}
+		if r.compared != nil {
+			helpers.Go(func() { r.compared <- l.compareServers(ctx) })
+		}
+		if _, err := l.conn.Write(l.commandsOf(r)); err != nil {
+			fail(err)
 		}
 	}
 }
 
-func (l *link) takeRound() *round {
+// takeRound prepares the next round for sending. It returns nil if nobody has requested it, or if it has to wait for earlier rounds.
+func (l *link) takeRound(onTimeout func()) *round {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := l.next
-	r.requested.Store(true)
+	isBusy := len(l.inFlight) >= roundsInFlightMax || l.isNear && len(l.inFlight) > 0
+	if isBusy || !r.requested.Load() {
+		return nil
+	}
+
+	r.sentAt = now()
+	r.timeout = time.AfterFunc(l.store.config.Timeout, onTimeout)
+	r.tracking = l.track(r.places)
+	if l.beginComparison() {
+		r.compared = make(chan error, 1)
+	}
+	l.inFlight = append(l.inFlight, r)
 	l.next = newRound()
 	return r
 }
 
-// exchange sends a round, and applies its replies and all invalidations before them.
-func (l *link) exchange(ctx context.Context, r *round) error {
-	sentAt := now()
-	l.sentAt.Store(sentAt)
-	if err := l.send(l.commandsOf(r)); err != nil {
-		return err
+// receiveRound applies the replies of the oldest round, and all invalidations before them.
+func (l *link) receiveRound() error {
+	next, err := l.receive()
+	r := l.oldestRound()
+	if err != nil || r == nil {
+		return cmp.Or(err, next.err(), errProtocol)
 	}
-	if err := l.compareServers(ctx); err != nil {
-		return err
+
+	if r.tracking.restarts {
+		l.epoch.Store(l.store.epochs.Add(1))
+	}
+	for range r.tracking.commands {
+		if next.kind == kindError {
+			return next.err()
+		}
+		if next, err = l.receive(); err != nil {
+			return err
+		}
 	}
 
 	for _, p := range r.places {
-		fetched, err := l.receiveCopy(p, sentAt)
+		fetched, err := l.receive()
 		if err != nil {
 			return err
 		}
+		l.keepCopy(r, p, next, fetched)
 		r.replies = append(r.replies, fetched)
+		if next, err = l.receive(); err != nil {
+			return err
+		}
 	}
 
-	pong, err := l.receive()
-	if err != nil {
-		return err
+	if next.kind == kindError && !next.hasCode("ASK") {
+		return next.err()
 	}
-	if pong.kind == kindError && !pong.hasCode("ASK") {
-		return pong.err()
+	if r.compared != nil {
+		if err := <-r.compared; err != nil {
+			return err
+		}
 	}
-	l.currentAt.Store(sentAt)
+	l.complete(r)
 	return nil
 }
 
+func (l *link) complete(r *round) {
+	r.timeout.Stop()
+	l.currentAt.Store(r.sentAt)
+	r.succeeded = true
+
+	l.mu.Lock()
+	l.inFlight = slices.Delete(l.inFlight, 0, 1)
+	l.isNear = l.isNear || time.Duration(now()-r.sentAt) < nearRoundTrip
+	isNextWaiting := l.next.requested.Load()
+	l.mu.Unlock()
+
+	close(r.done)
+	if isNextWaiting {
+		l.wakeSender()
+	}
+}
+
 func (l *link) commandsOf(r *round) (commands []byte) {
+	for _, command := range r.tracking.commands {
+		commands = appendCommand(commands, command...)
+	}
 	for _, p := range r.places {
 		commands = appendCommand(commands, "PTTL", p.Key)
-		if p.Field == "" {
+		switch {
+		case p.Header:
+			commands = appendCommand(commands, "GETRANGE", p.Key, "0", strconv.Itoa(l.store.config.HeaderBytes-1))
+		case p.Field == "":
 			commands = appendCommand(commands, "GET", p.Key)
-		} else {
+		default:
 			commands = appendCommand(commands, "HGET", p.Key, p.Field)
 		}
 	}
@@ -227,24 +333,11 @@ func (l *link) commandsOf(r *round) (commands []byte) {
 	return appendCommand(commands, "PING")
 }
 
-func (l *link) send(commands []byte) error {
-	if err := l.conn.SetDeadline(time.Now().Add(l.store.config.Timeout)); err != nil {
-		return err
-	}
-	_, err := l.conn.Write(commands)
-	return err
-}
-
-// receiveCopy reads the replies for one place, and keeps a copy. Redis may report an expiry late, so the copy has its own.
-func (l *link) receiveCopy(p Place, sentAt instant) (reply, error) {
+// keepCopy takes the two replies for one place. Redis may report an expiry late, so the copy has its own.
+func (l *link) keepCopy(r *round, p Place, ttl, fetched reply) {
 	const noExpiry = -1
-	ttl, err := l.receive()
-	if err != nil {
-		return reply{}, err
-	}
-	fetched, err := l.receive()
-	if err != nil || fetched.kind == kindError {
-		return fetched, err
+	if fetched.kind == kindError || !isCovered(p.Key, r.tracking.prefixes) {
+		return
 	}
 
 	lifeMs, _ := strconv.ParseInt(string(ttl.text), 10, 64) // without it, nothing is kept
@@ -252,14 +345,13 @@ func (l *link) receiveCopy(p Place, sentAt instant) (reply, error) {
 		lifeMs = copyFor.Milliseconds()
 	}
 	if lifeMs <= 0 {
-		return fetched, nil
+		return
 	}
 
 	if p.Field != "" && !slices.Contains(l.fields, p) {
 		l.fields = append(l.fields, p)
 	}
-	l.store.keep(p, item{value: fetched.text, link: l, at: sentAt + lifeMs*int64(time.Millisecond)})
-	return fetched, nil
+	l.store.keep(p, item{value: fetched.text, epoch: l.epoch.Load(), at: r.sentAt + lifeMs*int64(time.Millisecond)})
 }
 
 // receive returns the next reply, and applies the invalidations before it.
@@ -287,6 +379,7 @@ func (l *link) receive() (reply, error) {
 
 func (l *link) invalidate(key string) {
 	l.store.items.Invalidate(Place{Key: key})
+	l.store.items.Invalidate(Place{Key: key, Header: true})
 	for _, p := range l.fields {
 		if p.Key == key {
 			l.store.items.Invalidate(p)

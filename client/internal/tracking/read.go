@@ -63,7 +63,7 @@ func (s *Store) begin(ctx context.Context, r *Read, asOf instant, heldBack bool)
 	// The time comes first, because it is raised only after the invalidations before it were applied.
 	currentAt := r.link.currentAt.Load()
 	kept, found := s.items.GetIfPresent(r.Place)
-	hasCopy := found && kept.link == r.link && kept.at > max(asOf, currentAt)
+	hasCopy := found && kept.epoch == r.link.epoch.Load() && kept.at > max(asOf, currentAt)
 
 	if hasCopy && currentAt > asOf && !heldBack {
 		r.Value = kept.value

@@ -31,6 +31,9 @@ type Host interface {
 	Go(work func(context.Context))
 	Dial(ctx context.Context, o *redis.Options) (net.Conn, error)
 	Do(ctx context.Context, rdb redis.UniversalClient, args ...any) (string, error)
+
+	// PrefixOf returns the prefix under which Redis is to report a key, or false if the key is not worth a copy.
+	PrefixOf(key string) (string, bool)
 }
 
 // Config describes a Store.
@@ -40,15 +43,20 @@ type Config struct {
 	Timeout time.Duration // for a reply
 	Log     *slog.Logger
 	Host    Host
+
+	HeaderBytes int // see Place
 }
 
 // Place is a string in Redis, or a field of a hash. A Store is made for the fields of only a few hashes.
-type Place struct{ Key, Field string }
+type Place struct {
+	Key, Field string
+	Header     bool // only the first Config.HeaderBytes of the string
+}
 
 // item is a copy of a place, or a remembered value.
 type item struct {
 	value []byte
-	link  *link   // that has fetched a copy, and receives its invalidation
+	epoch uint64  // in which a link has fetched a copy
 	at    instant // at which a copy expires, or a remembered value was current
 }
 
@@ -67,9 +75,11 @@ type Store struct {
 	items  *otter.Cache[Place, item]
 	links  sync.Map // by *redis.Client
 
-	pingEvery atomic.Int64 // a time.Duration
-	resets    atomic.Uint64
-	warned    atomic.Bool // since the last connection was made
+	pingEvery  atomic.Int64 // a time.Duration
+	resets     atomic.Uint64
+	epochs     atomic.Uint64 // the last one of any link
+	warnOfKeys sync.Once     // that Redis tracks single keys
+	warned     atomic.Bool   // since the last connection was made
 
 	hasSlots, loadsSlots atomic.Bool // of a cluster client
 }
@@ -123,12 +133,12 @@ func (s *Store) PingEvery(d time.Duration) {
 
 // Remember keeps a value that was current at some time. It counts towards the limit, and no invalidation removes it.
 func (s *Store) Remember(key, owner string, value []byte, currentAt time.Time) {
-	s.keep(Place{key, owner}, item{value: value, at: instantOf(currentAt)})
+	s.keep(Place{Key: key, Field: owner}, item{value: value, at: instantOf(currentAt)})
 }
 
 // Recall returns a remembered value if it was current after some time.
 func (s *Store) Recall(key, owner string, after time.Time) ([]byte, bool) {
-	i, found := s.items.GetIfPresent(Place{key, owner})
+	i, found := s.items.GetIfPresent(Place{Key: key, Field: owner})
 	return i.value, found && i.at > instantOf(after)
 }
 

@@ -95,7 +95,7 @@ func TestInMemory_ForgetsWhatRedisHasLost(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(*services.RedisServer){
 		"FLUSHALL":           func(s *services.RedisServer) { s.Do("FLUSHALL") },
-		"killed connections": func(s *services.RedisServer) { s.Do("CLIENT", "KILL", "TYPE", "normal") },
+		"killed connections": func(s *services.RedisServer) { s.Do("CLIENT", "KILL", "USER", "default") },
 		"a restart": func(s *services.RedisServer) {
 			s.Kill()
 			s.Start()

@@ -18,7 +18,7 @@ import (
 
 func TestNoCache_AlwaysLoadsAndNeedsNoRedis(t *testing.T) {
 	t.Parallel()
-	for _, cache := range []*redisquiesce.Cache{redisquiesce.NoCache(), newCache(t, nil)} {
+	for _, cache := range []*redisquiesce.Cache{redisquiesce.NoCache(), newCache(t, nil), newCache(t, (*redis.Client)(nil))} {
 		var source row
 		numbers := newCounters(t, cache, "n:{id}", source.load, redisquiesce.DependsOn("any"), redisquiesce.AllowStale(time.Hour))
 		for want := range int64(3) {
@@ -113,5 +113,26 @@ func TestTyped_NamesAHookThatRenamesKeys(t *testing.T) {
 	harness.Until(t, "both warnings to name the hook", func() bool { return b.said("a hook of the client") == 2 })
 	if n := b.said("quiesce apply"); n > 0 {
 		t.Errorf("%d warnings blame the adoption, want none", n)
+	}
+}
+
+func TestTyped_CountsByTemplateAndNamesAKeyThatIsNeverCached(t *testing.T) {
+	t.Parallel()
+	type listKey struct {
+		Order string
+		Page  int
+	}
+	b := newBounded(t)
+	load := func(context.Context, listKey) (int, error) { return 0, nil }
+	lists, err := redisquiesce.NewTyped(b.cache, "list:{order}:{page}", time.Hour, load, redisquiesce.MaxStale(0))
+	must(t, err)
+	for range 3 {
+		_, err := lists.GetMany(t.Context(), []listKey{{"price", 1}, {"price:asc", 1}}, nil)
+		must(t, err)
+	}
+
+	b.wantMetrics(`cache_template_hits_total{template="list:{order}:{page}"} 2`, `cache_template_loads_total{template="list:{order}:{page}"} 4`)
+	if n := b.said("a key is never cached"); n != 1 {
+		t.Errorf("the log has %d warnings, want 1", n)
 	}
 }

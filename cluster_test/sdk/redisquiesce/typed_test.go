@@ -136,7 +136,7 @@ func TestNewTyped_SaysWhatIsWrong(t *testing.T) {
 	for text, err := range map[string]error{
 		"has no partner":               refusalOf[int, user](c, "user:{id"),
 		"put a colon before {b}":       refusalOf[struct{ A, B int }, user](c, "user:{a}{b}"),
-		"has the type int":             refusalOf[int, user](c, "user:%d"),
+		"name the column in braces":    refusalOf[int, user](c, "user:%d"),
 		"one field for each":           refusalOf[struct{ A, B int }, user](c, "user:{a}"),
 		"field for {c}":                refusalOf[struct{ A, B int }, user](c, "user:{a}:{c}"),
 		"has the type time.Time":       refusalOf[time.Time, user](c, "user:{born}"),

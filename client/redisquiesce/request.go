@@ -9,8 +9,8 @@ import (
 	"github.com/quiescehq/quiesce/client/internal/statement"
 )
 
-// want says which value a caller wants, and how it is loaded.
-type want struct {
+// request says which value a caller needs, and how it is loaded.
+type request struct {
 	key    string
 	typed  *valueType // nil for the bytes of a Fetch
 	after  uint64
@@ -24,14 +24,17 @@ type want struct {
 	neverCached bool          // the key only names the value, and Redis never has it
 	skipMemory  bool
 
-	running *atomic.Pointer[scope] // receives the scope of its load; may be nil
+	position  int // among the requests of its call
+	ofGetMany bool
+	usage     *usage
+	job       *job // that is loading it, or nil
 
 	binding
 }
 
-// binding is the part of a want that a lookup fills in.
+// binding is the part of a request that a lookup fills in.
 type binding struct {
-	slot          string       // the key under which the value is stored: the want's own key, or a side key
+	slot          string       // the key under which the value is stored: the request's own key, or a side key
 	prefix        string       // of a typed value that has the wanted type and the present tokens
 	tokenVersions []keyVersion // from which the prefix was computed
 	seenHeader    []byte       // how the unusable value in the slot begins
@@ -52,40 +55,77 @@ type valueType struct {
 	batchKeysMax atomic.Int64 // 0 until a batch has inherited too many keys
 	recursive    atomic.Bool  // a loader has read its own cache
 
+	inheritsBytes atomic.Bool // a lineage has had a key of Fetch
+
 	observe statement.Observer // nil if the client is not attached
 	warn    func(message, subject string, attributes ...any)
 }
 
-func (w *want) isTyped() bool { return w.typed != nil }
+// usage has the statistics of one template.
+type usage struct {
+	hits, loads atomic.Uint64
+	lastLoad    atomic.Int64 // the time.Duration of the last load of a single key, or 0
+}
+
+func (u *usage) loadTime() time.Duration { return time.Duration(u.lastLoad.Load()) }
+
+func (c *Cache) newUsage(template string) *usage {
+	u := &usage{}
+	if c.app != nil {
+		c.app.Total("cache_template_hits", "Values of one template that were found in the cache.", u.hits.Load, "template", template)
+		c.app.Total("cache_template_loads", "Values of one template that were loaded.", u.loads.Load, "template", template)
+	}
+	return u
+}
+
+func keysOf(requests []request) []string {
+	keys := make([]string, len(requests))
+	for i := range requests {
+		keys[i] = requests[i].key
+	}
+	return keys
+}
+
+func (req *request) isTyped() bool { return req.typed != nil }
 
 // mayOutliveCaller reports whether the load can run without any caller. The load of a Fetch is usually a closure of its request.
-func (w *want) mayOutliveCaller() bool { return w.isTyped() }
+func (req *request) mayOutliveCaller() bool { return req.isTyped() }
 
-func (w *want) accepts(stored []byte) bool {
-	if !w.isTyped() {
+// keysLoadedIn estimates how many keys the request's loader can load in some time. It returns 1 for a tree, in which the loader of one
+// key may need the next one.
+func (req *request) keysLoadedIn(d time.Duration) int {
+	each := req.usage.loadTime()
+	if each == 0 || req.isTyped() && req.typed.recursive.Load() {
+		return 1
+	}
+	return int(max(1, min(d/each, pipelineMax)))
+}
+
+func (req *request) accepts(stored []byte) bool {
+	if !req.isTyped() {
 		return true
 	}
 	if !hasHeader(stored) {
 		return false
 	}
-	return string(stored[:prefixBytes]) == w.prefix || string(stored[:prefixBytes]) == envelopePrefix(w.prefix)
+	return string(stored[:prefixBytes]) == req.prefix || string(stored[:prefixBytes]) == envelopePrefix(req.prefix)
 }
 
 // tokenKeys returns the keys whose headers are a part of the prefix.
-func (w *want) tokenKeys() []string {
-	if w.slot == w.key {
-		return w.tokens
+func (req *request) tokenKeys() []string {
+	if req.slot == req.key {
+		return req.tokens
 	}
-	return append(slices.Clip(w.tokens), w.key)
+	return append(slices.Clip(req.tokens), req.key)
 }
 
 // isUnguarded reports whether the value can be outdated by a change that has left no trace in the guard of its slot.
-func (w *want) isUnguarded() bool { return w.notBeforeMs > 0 || len(w.tokenVersions) > 0 }
+func (req *request) isUnguarded() bool { return req.notBeforeMs > 0 || len(req.tokenVersions) > 0 }
 
 // leaseID returns the id of a lease. Other readers decide by a typed id whether to wait or to take the lease over. See lease.lua.
-func (w *want) leaseID(id string) string {
-	if !w.isTyped() {
+func (req *request) leaseID(id string) string {
+	if !req.isTyped() {
 		return id
 	}
-	return w.prefix + w.typed.id + id
+	return req.prefix + req.typed.id + id
 }
