@@ -93,6 +93,15 @@ func (w *waiter) update(q *queueState, leaseID string, sentAt time.Time) (result
 	return result{}, false
 }
 
+// lastPollAfter returns a list with the last poll, if that was sent after a call. A caller that has joined too late for one result keeps
+// that ticket, so that the very next load can serve it.
+func (w *waiter) lastPollAfter(calledAt time.Time) []poll {
+	if n := len(w.polls); n > 0 && w.polls[n-1].sentAt.After(calledAt) {
+		return []poll{w.polls[n-1]}
+	}
+	return nil
+}
+
 // isStarving reports whether the lease keeps going to holders that hand nothing over, such as earlier SDKs or failing loaders.
 func (w *waiter) isStarving(waited, loadTime time.Duration) bool {
 	return w.holders > holdersMax && waited > 2*loadTime

@@ -104,7 +104,7 @@ func (c *Cache) assign(ctx context.Context, batch []*lookup, own *job) (tasks []
 
 		t := c.tasks[l.key]
 		if t == nil || !own.shared || !t.suits(&l.request) {
-			t = &task{lookup: *l, asked: &l.request}
+			t = &task{lookup: *l, asked: &l.request, waiter: waiter{polls: l.keptPolls}}
 			t.job = own
 			own.tasks = append(own.tasks, t)
 		}

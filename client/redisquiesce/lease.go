@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// pollPart limits the pause between two polls to a part of the wait so far.
+const pollPart = 6 // wait / pollPart
+
 // step is what a task needs next.
 type step uint8
 
@@ -59,7 +62,7 @@ func (j *job) run(ctx context.Context) {
 		}
 
 		// The pause grows with the wait, so that it adds little to a load of any length.
-		_ = pause(leasing, pollMin+rand.N(min(pollMax, 1+time.Since(j.began)/3))) // the loop looks at the context
+		_ = pause(leasing, pollMin+rand.N(min(pollMax, 1+time.Since(j.began)/pollPart))) // the loop looks at the context
 	}
 	j.loadDirectly(ctx)
 }
@@ -308,7 +311,11 @@ func (c *Cache) hasSlot(ctx context.Context) bool { return ctx.Value(slotKey{c})
 // loadDirectly loads the remaining tasks without leases, when a slot is free.
 func (j *job) loadDirectly(ctx context.Context) {
 	c, tasks := j.cache, j.at(stepLease, stepLoadDirectly)
-	if len(tasks) == 0 || j.unshareIfDeserted() { // nothing is stored, so only a caller could use the result
+	if len(tasks) == 0 {
+		return
+	}
+	if j.unshareIfDeserted() { // nothing is stored, so only a caller could use the result
+		j.outage = context.Canceled
 		return
 	}
 

@@ -35,7 +35,8 @@ type lookup struct {
 	lineage  lineage   // of the value, unless it need not be checked
 	sideKey  string    // if the value belongs to another version
 
-	served *entry // what a miss has got in the end, or nil
+	served    *entry // what a miss has got in the end, or nil
+	keptPolls []poll // from the round before
 }
 
 func newLookup(req *request, slot string) lookup {

@@ -13,13 +13,14 @@ package redisquiesce
 // A value that Redis has refused still serves every call that began before its load. For example, a load runs from 10 to 110 ms, and its
 // row changes at 50 ms. A caller from 5 ms may have the result, but a caller from 60 ms must see the change, and begins another round.
 // mayServe (result.go) decides that. The job also hands its result to the jobs of other processes that were waiting when its load
-// began (handover.go). So however often a row changes, a caller waits for about three loads at most.
+// began (handover.go). So however often a row changes, a caller waits for two or three loads, and at worst for four.
 
 import (
 	"bytes"
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -88,7 +89,7 @@ type reader struct {
 
 // read repeats the steps until each request has an entry, or one has an error.
 func (r *reader) read(ctx context.Context, requests []request, entries []entry) (err error) {
-	var open []lookup
+	open := make([]lookup, 0, 1) // a single hit stays on the stack
 	calledAt := time.Now()
 	for i := range requests {
 		req := &requests[i]
@@ -103,10 +104,7 @@ func (r *reader) read(ctx context.Context, requests []request, entries []entry) 
 			entries[i] = e
 			continue
 		}
-		if open == nil {
-			open = make([]lookup, 0, len(requests)-i)
-		}
-		open = append(open, newLookup(req, req.key))
+		open = append(slices.Grow(open, len(requests)-i), newLookup(req, req.key))
 	}
 
 	for round := 1; len(open) > 0 && err == nil; round++ {
@@ -122,14 +120,16 @@ func (r *reader) read(ctx context.Context, requests []request, entries []entry) 
 			if l.served != nil {
 				entries[l.position] = *l.served
 			} else {
-				open = append(open, newLookup(&l.request, l.key))
+				next := newLookup(&l.request, l.key)
+				next.keptPolls = l.keptPolls
+				open = append(open, next)
 			}
 		}
 	}
 	return err
 }
 
-// lookUp sets the entries of the hits, and returns the other lookups.
+// lookUp sets the entries of the hits, and returns copies of the other lookups.
 func (r *reader) lookUp(ctx context.Context, lookups []lookup, entries []entry) (misses []*lookup) {
 	if deadline, limited := ctx.Deadline(); limited {
 		now := time.Now()
@@ -152,7 +152,8 @@ func (r *reader) lookUp(ctx context.Context, lookups []lookup, entries []entry) 
 		if l.outcome == outcomeHit {
 			entries[l.position] = r.cache.hit(l)
 		} else {
-			misses = append(misses, l)
+			miss := *l
+			misses = append(misses, &miss)
 		}
 	}
 	return misses
@@ -288,6 +289,7 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 
 	r.redisSilent = r.redisSilent || isOwner && t.job.redisSilent
 	if !mayServe(&t.result, l, isOwner) {
+		l.keptPolls = t.waiter.lastPollAfter(l.calledAt)
 		return nil
 	}
 

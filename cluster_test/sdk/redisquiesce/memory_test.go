@@ -204,6 +204,14 @@ func TestInMemory_FollowsAFailoverBySentinels(t *testing.T) {
 	rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: set.Name, SentinelAddrs: set.Addrs})
 	m := newRemembering(t, rdb)
 
+	for range 300 {
+		wantCounter(t, m.numbers, 0, "before the failover")
+	}
+	var calls int
+	if _, err := fmt.Sscanf(set.Primary.Info("commandstats", "cmdstat_client|info"), "calls=%d", &calls); err != nil || calls > 100 {
+		t.Errorf("300 hits have sent CLIENT INFO %d times, want it about once a second: %v", calls, err)
+	}
+
 	set.Failover()
 	harness.Until(t, "the client to follow", func() bool {
 		return strings.Contains(fmt.Sprint(rdb.Do(t.Context(), "CLIENT", "INFO").Val()), "laddr="+set.Primary.Addr)
