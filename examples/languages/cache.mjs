@@ -25,11 +25,12 @@ export class Cache {
   }
 
   /**
-   * Returns the cached value, or loads it and caches it for some seconds.
+   * Returns the cached value, or loads it and caches it for some seconds. It caches neither null nor undefined.
+   * @template {string | null | undefined} Loaded
    * @param {string} key
    * @param {number} seconds
-   * @param {() => Promise<string>} load
-   * @returns {Promise<string>}
+   * @param {() => Promise<Loaded>} load
+   * @returns {Promise<string | Loaded>}
    */
   async get(key, seconds, load) {
     const lease = ["2", key, `qg:{${key}}`, randomUUID()];
@@ -43,12 +44,15 @@ export class Cache {
         continue;
       }
 
-      const value = await load().catch(async (error) => {
+      try {
+        const value = await load();
+        const fill = value === undefined || value === null ? [] : [result, value, String(seconds)];
+        await this.send(["EVAL", FILL, ...lease, ...fill]);
+        return value;
+      } catch (error) {
         await this.send(["EVAL", FILL, ...lease]);
         throw error;
-      });
-      await this.send(["EVAL", FILL, ...lease, result, value, String(seconds)]);
-      return value;
+      }
     }
 
     return load();

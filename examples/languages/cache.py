@@ -1,5 +1,7 @@
 """Cache-aside with a lease, the barrier and the watermark. Copy it with lease.lua and fill.lua; see docs/languages.md."""
 
+from __future__ import annotations
+
 import json
 import os
 import socket
@@ -24,8 +26,8 @@ class Cache:
         self.watermark_ms = 0
         self.next_poll = 0.0
 
-    def get(self, key: str, seconds: int, load: Callable[[], str]) -> str:
-        """Returns the cached value, or loads it and caches it for some seconds."""
+    def get(self, key: str, seconds: int, load: Callable[[], str | None]) -> str | None:
+        """Returns the cached value, or loads it and caches it for some seconds. None is not cached."""
         lease = (2, key, "qg:{" + key + "}", uuid.uuid4().hex)
         until = time.monotonic() + WAIT_SECONDS
 
@@ -39,10 +41,11 @@ class Cache:
 
             try:
                 value = load()
+                fill = () if value is None else (rest[0], value, seconds)
+                self.send("EVAL", FILL, *lease, *fill)
             except BaseException:
                 self.send("EVAL", FILL, *lease)
                 raise
-            self.send("EVAL", FILL, *lease, rest[0], value, seconds)
             return value
 
         return load()
