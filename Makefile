@@ -152,7 +152,7 @@ bench-barrier: ## compare the barrier with the time from COMMIT to Redis and wit
 bench-survey: ## measure the time and the memory of cache survey for a million keys and 100 tables, in about six minutes; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-survey ./survey && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-survey $(BENCH)
 
-bench-typed: ## compare a hit of the typed cache with GET and json.Unmarshal, and with go-redis/cache, and InMemory with rueidisaside, in about a minute
+bench-typed: ## measure the typed cache in a fleet beside no cache and rueidisaside, and its single hits, in about four minutes
 	@cd cluster_test/libraries && GOWORK=off $(GO) test -run NONE -bench . -benchtime 2s $(BENCH) .
 
 bench-reconcile: ## measure reconciliations against a loop that only reads, and their memory for up to ten million rows, and spot checks, in about 35 minutes; BENCH=-short for a minute
