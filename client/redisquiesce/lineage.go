@@ -185,10 +185,11 @@ func (c *Cache) mayReadHeader(outer *valueType, k keyVersion) bool {
 
 // completeHeaders reads the whole value wherever a header was not enough. It notes why, so that later hits save this round trip.
 func (c *Cache) completeHeaders(ctx context.Context, l *lookup, r *readSet, trustedSince time.Time) {
+	wasRefused := false
 	for i, a := range r.answers {
 		switch p := r.places[i]; {
 		case a.word == wordUnsupported:
-			c.lacksGetRange.Store(true)
+			wasRefused = true
 			r.add(place{key: p.key})
 		case p.header && len(a.value) == headerBytes && !hasHeader(a.value):
 			l.typed.inheritsBytes.Store(true)
@@ -197,6 +198,11 @@ func (c *Cache) completeHeaders(ctx context.Context, l *lookup, r *readSet, trus
 	}
 	if added := r.places[len(r.answers):]; len(added) > 0 {
 		r.answers = append(r.answers, c.read(ctx, l, added, trustedSince)...)
+	}
+
+	// A server that refuses GET too, as with too many clients, has said nothing about GETRANGE.
+	if wasRefused && r.answers[len(r.answers)-1].err == nil {
+		c.lacksGetRange.Store(true)
 	}
 }
 
