@@ -95,7 +95,7 @@ func TestInMemory_ForgetsWhatRedisHasLost(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(*services.RedisServer){
 		"FLUSHALL":           func(s *services.RedisServer) { s.Do("FLUSHALL") },
-		"killed connections": func(s *services.RedisServer) { s.Do("CLIENT", "KILL", "TYPE", "normal") },
+		"killed connections": func(s *services.RedisServer) { s.Do("CLIENT", "KILL", "USER", "default") },
 		"a restart": func(s *services.RedisServer) {
 			s.Kill()
 			s.Start()
@@ -203,6 +203,14 @@ func TestInMemory_FollowsAFailoverBySentinels(t *testing.T) {
 	set := services.OwnSentinels(t)
 	rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: set.Name, SentinelAddrs: set.Addrs})
 	m := newRemembering(t, rdb)
+
+	for range 300 {
+		wantCounter(t, m.numbers, 0, "before the failover")
+	}
+	var calls int
+	if _, err := fmt.Sscanf(set.Primary.Info("commandstats", "cmdstat_client|info"), "calls=%d", &calls); err != nil || calls > 100 {
+		t.Errorf("300 hits have sent CLIENT INFO %d times, want it about once a second: %v", calls, err)
+	}
 
 	set.Failover()
 	harness.Until(t, "the client to follow", func() bool {
