@@ -87,6 +87,10 @@ var numbers = map[uint16]error{
 	3024: ErrTooSlow,      // statement time limit (MySQL)
 }
 
+// deniesData has the errors for a database, a table and a column. Administrative privileges are left out, because many accounts lack
+// the optional ones for good.
+var deniesData = map[uint16]bool{1044: true, 1142: true, 1143: true}
+
 // wrap names the source and classifies err. If ctx has ended, it returns the context's error, because that says nothing
 // about the server.
 func (s *Source) wrap(ctx context.Context, err error) error {
@@ -101,6 +105,9 @@ func (s *Source) wrap(ctx context.Context, err error) error {
 	}
 	if errors.Is(err, ErrNotPrimary) && !errors.Is(err, errNoProof) {
 		s.reconnect()
+	}
+	if deniesData[ErrorNumber(err)] {
+		s.pool.awaitGrant()
 	}
 	return fmt.Errorf("source %s: %w", s.name, err)
 }

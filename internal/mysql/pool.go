@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,9 @@ type pool struct {
 	dial         driver.Connector // for a connection outside the pool, which asks one question and sets no variables
 	idleMax      int
 	reconnecting atomic.Bool
+
+	mu        sync.Mutex
+	grantWait *time.Timer // ends the short lifetime that awaitGrant has set; nil before the first denial
 }
 
 func newPool(opener *connector, dial driver.Connector, size int) *pool {
@@ -41,6 +45,24 @@ func (p *pool) reconnect() {
 		p.db.SetMaxIdleConns(p.idleMax)
 		p.reconnecting.Store(false)
 	})
+}
+
+const (
+	deniedLifeMax = 4 * time.Second  // of a connection while its account is denied a table
+	deniedFor     = 20 * time.Second // longer than any task waits before it tries again
+)
+
+// awaitGrant keeps connections short-lived until the denials end. A session keeps the global and database privileges that it had at
+// its login, so it would not notice a GRANT for minutes. Replacing a connection at each denial would cause a storm of logins.
+func (p *pool) awaitGrant() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	p.db.SetConnMaxLifetime(deniedLifeMax)
+	if p.grantWait != nil {
+		p.grantWait.Stop()
+	}
+	p.grantWait = time.AfterFunc(deniedFor, func() { p.db.SetConnMaxLifetime(connectionLifeMax) })
 }
 
 // closeOneIdle closes a connection that is not in use, and reports whether there was one.

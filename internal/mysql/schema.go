@@ -26,6 +26,7 @@ func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, e
 		return nil, err
 	}
 	if len(columns) == 0 || strings.HasSuffix(table, " ") { // no table name ends with a space, but MySQL ignores it in the comparison
+		s.pool.awaitGrant() // the server hides a table from a session without privileges on it
 		return nil, fmt.Errorf("source %s: %w: database %q has no table %q that this account may see", s.name, ErrTableChanged, s.database, table)
 	}
 	parts, descending, err := s.keyParts(ctx, table, marked)
