@@ -75,11 +75,15 @@ func TestHangup_ClusterGainsAndChangesItsServersWithoutARestart(t *testing.T) {
 
 	hangUp(c, map[string]string{"targets": "{cache: {adr: x}}"}, "targets.cache.adr: is no setting; did you mean addr?")
 	follows(first, 2)
+	c.Shell().Run(t, "quiesce why").Want(t, 0, "could not reload its configuration", "did you mean addr?")
 
 	next := services.OwnRedis(t)
 	hangUp(c, map[string]string{"targets": fmt.Sprintf("{cache: {addr: %q}}", next.Addr), "webhooks": fmt.Sprintf("[{url: %q, lag: 1s}]", hook.URL)},
 		`changed="targets, webhooks"`)
 	follows(func() string { return next.Client.Get(t.Context(), "items:1").Val() }, 3)
+	if out := c.Shell().Must(t, "quiesce why"); strings.Contains(out, "could not reload") {
+		t.Errorf("the warning outlasts a successful reload:\n%s", out)
+	}
 	if got := first(); got != `{"id":1,"n":2}` {
 		t.Errorf("the former target holds %s", got)
 	}

@@ -58,7 +58,7 @@ func (s *Server) admit(c *gin.Context) {
 	case name != "":
 		p = who.permit(level, name)
 	case !who.rights.Any(level):
-		p = who.lacks(level, someName(level))
+		p = who.lacksLevel(level)
 	}
 	if p != nil {
 		unknown := p.Code == api.CodeTokenInvalid || p.Code == api.CodeNotApplied
@@ -77,13 +77,14 @@ func (s *Server) admit(c *gin.Context) {
 	}
 }
 
-// someName stands for the names of a request in a refusal if they were not checked, so that nobody is advised to grant
-// the right for everything.
-func someName(l access.Level) string {
+// lacksLevel refuses a caller that has a level for no name. The names of the request are not known yet, so it suggests no command:
+// a placeholder would be granted literally, and a star would grant too much.
+func (c caller) lacksLevel(l access.Level) *refusal {
 	if l == access.Admin {
-		return access.All
+		return c.lacks(l, access.All)
 	}
-	return "NAME"
+	return problem(api.CodeForbidden, fmt.Sprintf("token %q has %s; this needs the level %s for the lock, service or cache that it concerns: "+
+		"see quiesce token allow --help", c.name, cmp.Or(c.rights.String(), "no rights"), l))
 }
 
 // wholeOnly has the reads that show everything or nothing.
@@ -116,7 +117,11 @@ func (s *Server) identify(r *http.Request) (caller, *refusal) {
 		have, known = s.knownToken(t)
 	}
 	if !known {
+		s.noteRefusedToken(r, have.Name)
 		return caller{}, problem(api.CodeTokenInvalid, "the cluster does not know this token: it was revoked or renewed, or is of another cluster")
+	}
+	if hasPreviousSecret(t, have) {
+		s.outdated.note(have.Name, false)
 	}
 	return callerOf(have), nil
 }
@@ -125,6 +130,15 @@ func (s *Server) knownToken(t token.Token) (have fsm.AccessToken, known bool) {
 	s.rep.View(func(st *fsm.State) { have, _ = st.AccessToken(t.ID) })
 	hash := t.Hash()
 	return have, slices.ContainsFunc(have.Secrets, func(secret fsm.TokenSecret) bool { return subtle.ConstantTimeCompare(secret.Hash, hash[:]) == 1 })
+}
+
+// hasPreviousSecret reports whether a valid token will be refused once its renewal is finished.
+func hasPreviousSecret(t token.Token, have fsm.AccessToken) bool {
+	if len(have.Secrets) < 2 {
+		return false
+	}
+	hash := t.Hash()
+	return subtle.ConstantTimeCompare(have.Secrets[len(have.Secrets)-1].Hash, hash[:]) == 0
 }
 
 func (s *Server) anonymous() (caller, *refusal) {

@@ -210,7 +210,7 @@ func TestAccess_RefusalsSayWhichRightIsMissing(t *testing.T) {
 		}
 	}
 	reader := e.as("reader", "read:*") // it has this level for no name: the hint must not suggest the right for all names
-	if p := reader.do(post, "/v1/locks/force-release", `{"name":"pay/7","reason":"r"}`).problem(t); !strings.Contains(p.Detail, "token allow reader operate:NAME") {
+	if p := reader.do(post, "/v1/locks/force-release", `{"name":"pay/7","reason":"r"}`).problem(t); !strings.Contains(p.Detail, "needs the level operate for the lock") {
 		t.Errorf("%s: %s", p.Code, p.Detail)
 	}
 	if p := e.do(get, "/v1/locks", "").problem(t); p.Code != api.CodeTokenNeeded || !strings.Contains(p.Detail, "QUIESCE_TOKEN") {

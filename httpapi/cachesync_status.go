@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 // Caches says whether caches are right. It is used only on the leader.
@@ -28,14 +30,37 @@ func (s *Server) caches(ctx context.Context, name string) ([]api.Cache, error) {
 	}
 	found, who := s.cfg.Caches.Status(name), exchangeOf(ctx).who()
 	for i, cache := range found {
-		if !who.rights.Cover(access.Operate, cache.Name) { // a key may have the values of a row in it
-			found[i].Example = nil
-		}
+		found[i] = cacheShownTo(who, cache)
 	}
 	if name != "" && len(found) == 0 {
 		return nil, absent(fsm.CodeMappingNotFound, name, 0)
 	}
 	return found, nil
+}
+
+// cacheShownTo removes the details of a status that are outside a caller's scope, and adds the others to its sentence.
+func cacheShownTo(who caller, cache api.Cache) api.Cache {
+	if !who.rights.Cover(access.Operate, cache.Name) { // a key may have the values of a row in it
+		cache.Example = nil
+	}
+
+	if cache.Incident != nil {
+		shown := *cache.Incident
+		if !who.rights.Cover(access.Read, shown.Server) {
+			shown.Address, shown.Error = "", ""
+		}
+		cache.Incident = &shown
+		cache.Why += explain.IncidentEvidence(shown)
+	}
+
+	switch p := cache.Pause; {
+	case p == nil:
+	case !who.rights.Cover(access.Read, scopeName(p.Mapping+p.Source+p.Target)):
+		cache.Pause = nil
+	case p.Reason != "":
+		cache.Why += fmt.Sprintf(": %q", p.Reason)
+	}
+	return cache
 }
 
 // captures is implemented by [Relays] that also read binary logs.
@@ -53,7 +78,7 @@ func (s *Server) addEvidence(stats *api.OutboxStats) {
 	}
 	byName := map[string]*api.Cache{}
 	for _, cache := range s.cfg.Caches.Status("") {
-		cache.Example = nil // every reader gets these
+		cache = cacheShownTo(caller{}, cache) // every reader gets these
 		byName[cache.Name] = &cache
 	}
 	for i, m := range stats.Mappings {

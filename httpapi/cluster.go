@@ -25,6 +25,7 @@ func (s *Server) cluster(ctx context.Context, in *Consistent) (*answer[api.Clust
 		return nil, err
 	}
 	out.Body.Warnings = slices.Concat(out.Body.Warnings, s.serverWarnings(ctx, out.Body.Nodes))
+	out.Body.OutdatedTokens = s.outdated.shownTo(exchangeOf(ctx).who())
 	out.Body.FeatureLevel = api.FeatureLevel
 	out.Body.Caller = s.allowance(exchangeOf(ctx).who())
 	out.Index = out.Body.Index
@@ -108,6 +109,7 @@ func (s *Server) sources(ctx context.Context, in *Consistent) (*answer[api.Sourc
 	index, servers := s.servers(ctx, nodeSources)
 	if s.cfg.Servers != nil {
 		s.examine(ctx, reach.Source, servers, s.cfg.Servers.Source)
+		s.addIncidents(ctx, reach.Source, servers)
 	}
 	if permit(ctx, access.Admin, "") != nil {
 		for i := range servers {
@@ -125,6 +127,7 @@ func (s *Server) targets(ctx context.Context, in *Consistent) (*answer[api.Targe
 	index, servers := s.servers(ctx, nodeTargets)
 	if s.cfg.Servers != nil {
 		s.examine(ctx, reach.Target, servers, s.cfg.Servers.Target)
+		s.addIncidents(ctx, reach.Target, servers)
 	}
 	s.view(func(v view) {
 		for i := range servers {

@@ -48,6 +48,17 @@ func (s *Server) examine(ctx context.Context, kind string, servers []api.Server,
 	}
 }
 
+// addIncidents adds the leader's failures to a list of servers, because a server can respond to a probe and still refuse the real work.
+func (s *Server) addIncidents(ctx context.Context, kind string, servers []api.Server) {
+	caches := s.cachesIfLeading(ctx)
+	for i, server := range servers {
+		if x := explain.IncidentOf(caches, kind, server.Name); x != nil {
+			servers[i].Incident = x
+			servers[i].Detail = x.Cause + explain.IncidentEvidence(*x)
+		}
+	}
+}
+
 // serverWarnings names the members that lack a server which others have, or mean another server by its name.
 func (s *Server) serverWarnings(ctx context.Context, nodes []api.Node) (warnings []string) {
 	var members []string
@@ -96,7 +107,7 @@ func (s *Server) missesPortOf(ctx context.Context, leader Leader) bool {
 }
 
 // whyReach says which nodes reach each other's HTTP ports, and the servers that the caller may read.
-func (s *Server) whyReach(ctx context.Context, leader string) []api.Why {
+func (s *Server) whyReach(ctx context.Context, leader string, caches []api.Cache) []api.Why {
 	cluster, able := s.rep.(surveyor)
 	if !able {
 		return nil
@@ -122,7 +133,8 @@ func (s *Server) whyReach(ctx context.Context, leader string) []api.Why {
 		by, not := survey.Server(server)
 		not = slices.DeleteFunc(not, func(id string) bool { return !slices.Contains(configured[i].Nodes, id) }) // a warning names those
 		warnedOf := len(by)+len(not) < len(survey) || len(s.otherServer(server.Kind, server.Name)) > 0
-		if warnedOf && len(not) == 0 {
+		failing := explain.IncidentOf(caches, server.Kind, server.Name) != nil
+		if (warnedOf || failing) && len(not) == 0 {
 			continue
 		}
 

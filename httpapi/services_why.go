@@ -31,11 +31,29 @@ func (s *Server) why(ctx context.Context, q *whyQuery) (*answer[api.Why], error)
 			}
 		}
 		out.Body, refused = v.why(q.About)
+		if hint := s.refusalHint(who); hint != nil && v.hasLostInstance(kind, subject) {
+			out.Body.Children = append(out.Body.Children, hint...)
+		}
 	})
 	if refused != nil {
 		return nil, refused
 	}
 	return out, nil
+}
+
+// hasLostInstance reports whether the subject of a question is a lost instance, or a service with one.
+func (v view) hasLostInstance(kind, subject string) (lost bool) {
+	switch kind {
+	case "instance":
+		x, _ := v.Instance(subject)
+		lost = x.State == fsm.InstanceLost
+	case "service":
+		v.Instances("", func(x fsm.Instance) bool {
+			lost = x.Service == subject && x.State == fsm.InstanceLost
+			return !lost
+		})
+	}
+	return lost
 }
 
 // explained adds to a refused pause which instances use up the budget.

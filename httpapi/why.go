@@ -27,9 +27,9 @@ func (s *Server) whyAbout(ctx context.Context, q *whyQuery) (*answer[api.Why], e
 		var cluster *answer[api.Cluster]
 		if cluster, err = s.cluster(ctx, &q.Consistent); err == nil {
 			why = explain.Cluster(cluster.Body)
-			nodes := cluster.Body.Nodes
-			why.Children = slices.Concat(why.Children, explain.Limits(s.stateLimits()), s.brokenCaches(ctx), s.whyReach(ctx, cluster.Body.Leader),
-				explain.BackupFaults(nodes), explain.NoBackups(nodes), explain.LastBackups(nodes))
+			nodes, caches := cluster.Body.Nodes, s.cachesIfLeading(ctx)
+			why.Children = slices.Concat(why.Children, explain.Limits(s.stateLimits()), explain.BrokenCaches(caches),
+				s.whyReach(ctx, cluster.Body.Leader, caches), explain.BackupFaults(nodes), explain.NoBackups(nodes), explain.LastBackups(nodes))
 		}
 	case kind == "lock":
 		why, err = s.whyLock(ctx, q.Consistency, subject)
@@ -43,8 +43,8 @@ func (s *Server) whyAbout(ctx context.Context, q *whyQuery) (*answer[api.Why], e
 	return &answer[api.Why]{Status: http.StatusOK, Index: s.revision(), Body: why}, err
 }
 
-// brokenCaches returns none unless this node leads.
-func (s *Server) brokenCaches(ctx context.Context) []api.Why {
+// cachesIfLeading returns the caches that the caller may read, or none unless this node leads.
+func (s *Server) cachesIfLeading(ctx context.Context) []api.Cache {
 	if !s.rep.Leader().Self {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (s *Server) brokenCaches(ctx context.Context) []api.Why {
 	if err != nil {
 		return nil
 	}
-	return explain.BrokenCaches(all.Body.Caches)
+	return all.Body.Caches
 }
 
 func (s *Server) whyLock(ctx context.Context, consistency, name string) (why api.Why, err error) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/incident"
 )
 
 // shardRetryMax is half of the longest pause between two attempts with a row whose shard cannot be read.
@@ -183,6 +184,25 @@ func (r *run) delayMs(it *item) uint64 {
 func (r *report) settleTickets() {
 	giveBack(r.source, r.sourceAsked, r.sourceFault)
 	giveBack(r.target, r.targetAsked, r.targetFault)
+}
+
+// noteIncidents reports the same results with the servers' own errors, which the replicated state must not hold.
+func (r *report) noteIncidents(board *incident.Board) {
+	note := func(t ticket, activity incident.Activity, f *fault) {
+		var err error
+		if f != nil {
+			err = f.cause
+		}
+		server := t.circuit.name
+		board.Note(incident.Attempt{Kind: fsm.ServerKind(server.kind), Server: server.name, Activity: activity, Cache: r.rule.name}, err)
+	}
+
+	if r.sourceAsked && r.source.circuit != nil {
+		note(r.source, incident.ReadingRows, r.sourceFault)
+	}
+	if r.targetAsked && r.target.circuit != nil {
+		note(r.target, incident.WritingKeys, r.targetFault)
+	}
 }
 
 func giveBack(t ticket, asked bool, f *fault) {

@@ -164,6 +164,7 @@ func (r *run) conclude(done *report) {
 	done.lane.adapt(len(done.events), done.took, done.halve)
 	done.lane.fitBytes(len(done.events), done.rowBytes())
 	done.settleTickets()
+	done.noteIncidents(r.servers.Incidents)
 	r.timeline.note(done)
 	touched := done.touched()
 	r.ledger.release(done.events, touched, done.revision)

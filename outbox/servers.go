@@ -6,6 +6,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -64,6 +65,8 @@ type Servers struct {
 	ClearedPrefixes func(target string, prefixes []string) (token, atMs uint64)
 	// Shards reads the rows of sharded mappings. If it is nil, their events stay pending.
 	Shards *shard.Reader
+	// Incidents is told the result of each delivery. It may be nil.
+	Incidents *incident.Board
 }
 
 // sourceOf returns nil if this node cannot read the rows of a mapping.

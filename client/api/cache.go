@@ -12,7 +12,7 @@ const (
 // Reasons why a cache is not in step. Later versions may add more.
 const (
 	CacheCatchingUp        = "catching_up"          // the leader has not followed the latest changes to Redis yet
-	CacheTargetSilent      = "target_silent"        // Redis has not answered as a primary
+	CacheTargetSilent      = "target_silent"        // Redis has not answered as a primary, or refuses writes
 	CacheSourceSilent      = "source_silent"        // MySQL has not answered as a primary
 	CacheChangesUnread     = "changes_unread"       // the binary log or the outbox table has not been read to its end
 	CacheTransactionOpen   = "transaction_open"     // a transaction with prepared events has not ended
@@ -84,6 +84,9 @@ type Cache struct {
 	WhyRead  string `json:"why_read,omitempty" doc:"With select: why the rows are not taken from the binary log"`
 
 	TargetFull bool `json:"target_full,omitempty" doc:"The cache cannot become current until Redis has room for the keys that were left out. It is also set while the reason names a more urgent problem"`
+
+	Incident *Incident    `json:"incident,omitempty" doc:"The failure of a server that is behind the reason"`
+	Pause    *OutboxPause `json:"pause,omitempty" doc:"With the reason paused, if the caller may read what was paused"`
 }
 
 // The values of Cache.RowsFrom.

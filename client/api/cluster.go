@@ -17,11 +17,13 @@ type Cluster struct {
 	LeaderlessMs uint64 `json:"leaderless_ms,omitempty" doc:"Time since the responding node last knew a leader; absent if it knows one, or never has"`
 
 	Asking   []AskingNode `json:"asking,omitempty" doc:"Nodes that ask to join and that the leader's configuration does not expect"`
-	Warnings []string     `json:"warnings,omitempty" doc:"What needs attention at the nodes: configurations that differ, overload, a slow disk, or dropped lines of the log"`
+	Warnings []string     `json:"warnings,omitempty" doc:"What needs attention at the nodes: configurations that differ, overload, a slow disk, a failed reload, or dropped lines of the log"`
 
 	WayBack         string   `json:"way_back,omitempty" enum:"open,closed" doc:"Open until an upgrade is finished: the nodes can go back to the earlier version"`
 	OlderNodes      []string `json:"older_nodes,omitempty" doc:"Nodes that must be upgraded before the upgrade can be finished"`
 	AwaitingUpgrade []string `json:"awaiting_upgrade,omitempty" doc:"What is different until the upgrade is finished, in sentences for people"`
+
+	OutdatedTokens []OutdatedToken `json:"outdated_tokens,omitempty" doc:"Access tokens whose outdated secrets the responding node has received in the last two minutes"`
 
 	Caller *Allowance `json:"caller,omitempty" doc:"What the sender of this request may do"`
 }
@@ -105,6 +107,8 @@ type Server struct {
 
 	ReachedBy    []string `json:"reached_by,omitempty" doc:"Voters that have just got a response from it"`
 	NotReachedBy []string `json:"not_reached_by,omitempty" doc:"Voters that have just tried and got none"`
+
+	Incident *Incident `json:"incident,omitempty" doc:"Its present failure, if that holds up a cache that the caller may read"`
 }
 
 // About is the answer to GET /, for a first look with a browser or curl.

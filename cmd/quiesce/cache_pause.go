@@ -53,12 +53,7 @@ func (c *cli) outboxResume() *cobra.Command {
 		Short: "Resume deliveries",
 		Args:  takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := c.post(cmd.Context(), "/v1/outbox/resume", ask, nil); err != nil {
-				return err
-			}
-
-			defer c.noteRemainingPauses(cmd.Context())
-			return c.done("%s is resumed, unless another pause covers it", scopeName(ask))
+			return c.resume(cmd.Context(), ask)
 		},
 	}
 	scopeFlags(cmd, &ask)
@@ -80,14 +75,27 @@ func (c *cli) warnOfUnknownServer(ctx context.Context, kind, name string) {
 	}
 }
 
-// noteRemainingPauses names the pauses that are still in force, because each has to be resumed by itself.
-func (c *cli) noteRemainingPauses(ctx context.Context) {
-	var stats api.OutboxStats
-	if err := c.call(ctx, http.MethodGet, "/v1/outbox/stats", nil, &stats); err != nil {
-		return // the resume has succeeded
+// resume ends a pause, and names those that remain, because each has to be resumed by itself. It succeeds without such a pause, so
+// that a script may repeat it.
+func (c *cli) resume(ctx context.Context, scope api.OutboxScope) error {
+	var before api.OutboxStats
+	listErr := c.call(ctx, http.MethodGet, "/v1/outbox/stats", nil, &before)
+	if silent(listErr) {
+		return listErr
+	}
+	if err := c.post(ctx, "/v1/outbox/resume", scope, nil); err != nil {
+		return err
 	}
 
-	for _, p := range stats.Pauses {
+	remaining := slices.DeleteFunc(slices.Clone(before.Pauses), func(p api.OutboxPause) bool { return p.OutboxScope == scope })
+	outcome := "%s is resumed"
+	if listErr == nil && len(remaining) == len(before.Pauses) {
+		outcome = "nothing was resumed: there is no pause of %s"
+	}
+	err := c.done(outcome, scopeName(scope))
+
+	for _, p := range remaining {
 		c.say(fmt.Sprintf("%s is still paused%s", scopeName(p.OutboxScope), because(p.Reason)))
 	}
+	return err
 }

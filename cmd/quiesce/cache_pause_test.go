@@ -43,6 +43,9 @@ func TestResume_NamesThePausesThatRemain(t *testing.T) {
 	if out, want := run("outbox resume --all"), "source main is still paused, because reload"; !strings.Contains(out, want) {
 		t.Errorf("got %q, want %q in it", out, want)
 	}
+	if out, want := run("outbox resume --source mian"), "nothing was resumed"; !strings.Contains(out, want) {
+		t.Errorf("got %q, want %q in it", out, want)
+	}
 	if out := run("outbox resume --source main"); strings.Contains(out, "still paused") {
 		t.Errorf("got %q, want no remaining pause", out)
 	}

@@ -151,9 +151,11 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 
 	for _, cache := range caches {
 		checked, within := "-", "-"
-		if x := cache.SpotChecks; x != nil && x.AgeMs != nil {
+		if x := cache.SpotChecks; x != nil && x.AgeMs != nil && !explain.Reassures(cache, x.Different) {
 			checked = fmt.Sprintf("%s, %s different", text.Count(x.Rows, "row"), thousands(x.Different))
-			within = "within " + span(cmp.Or(x.TableEveryMs, x.AllRowsEveryMs))
+			if cache.State == api.CacheInStep {
+				within = "within " + span(cmp.Or(x.TableEveryMs, x.AllRowsEveryMs))
+			}
 		}
 		cells := []string{cache.Name, cache.Way, words(cache.State), agoText(cache.CurrentAgeMs), comparisonText(cache), checked, within}
 		if settles {
@@ -163,7 +165,16 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 	}
 	t.write(w)
 
+	// A list names each failing server once.
+	isList := len(caches) > 1
+	if isList {
+		writeConcerns(w, explain.Incidents(caches))
+	}
+
 	for _, cache := range caches {
+		if isList && cache.Incident != nil {
+			continue
+		}
 		if cache.Why != "" {
 			fmt.Fprintf(w, "\n%s: %s\n", cache.Name, plain(cache.Why))
 		}
@@ -232,6 +243,9 @@ func comparisonText(cache api.Cache) string {
 	}
 	if c.ValuesUnread {
 		return span(c.AgeMs) + " ago: " + explain.Unchecked(*c)
+	}
+	if explain.Reassures(cache, c.Different) {
+		return span(c.AgeMs) + " ago"
 	}
 	cell := fmt.Sprintf("%s ago: %s, %s different", span(c.AgeMs), text.Count(c.Rows, "row"), thousands(c.Different))
 	if c.Repaired && c.Different > 0 {
@@ -317,7 +331,7 @@ func (c *cli) awaitCache(ctx context.Context, name string, began time.Time, with
 
 		why := name + " is not current"
 		for _, more := range []string{answer.Cache.Why, answer.Cache.Next} {
-			if more != "" {
+			if more != "" && more != "quiesce cache wait "+name { // that is already running
 				why += ": " + more
 			}
 		}

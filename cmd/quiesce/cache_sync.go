@@ -72,6 +72,9 @@ func serverTable(kind string, servers []api.Server) *table {
 		if p.Reachable {
 			reachable = "yes"
 		}
+		if p.Reachable && p.Detail != "" {
+			reachable = "failing"
+		}
 		var remarks []string
 		if p.Differs {
 			remarks = append(remarks, "its nodes name different servers: compare their files")

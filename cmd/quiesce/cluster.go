@@ -43,15 +43,33 @@ func (c *cli) statusCommand() *cobra.Command {
 					cluster = seen
 				}
 			}
-			if err := c.show(cluster, func(w io.Writer) { writeCluster(w, cluster) }); err != nil || !check {
+			err := c.show(cluster, func(w io.Writer) {
+				writeCluster(w, cluster)
+				if cluster.Leader != "" && !stale {
+					writeConcerns(w, c.brokenCaches(cmd.Context()))
+				}
+			})
+			if err != nil || !check {
 				return err
 			}
 			return clusterVerdict(cluster)
 		},
 	}
 	cmd.Flags().BoolVar(&stale, "stale", false, "show what one node knows; this works without a leader")
-	cmd.Flags().BoolVar(&check, "check", false, "exit with 69 if there is no leader, and with 65 if a node is missing or has a warning")
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 69 if there is no leader, and with 65 if a node is missing or has a warning; quiesce why --check also covers caches and services")
 	return cmd
+}
+
+// brokenCaches returns nothing after an error, because the status of the nodes must not depend on the caches.
+func (c *cli) brokenCaches(ctx context.Context) []api.Why {
+	ctx, cancel := context.WithTimeout(ctx, attemptMax)
+	defer cancel()
+
+	var all api.Caches
+	if err := c.call(ctx, http.MethodGet, "/v1/caches", nil, &all); err != nil {
+		return nil
+	}
+	return explain.BrokenCaches(all.Caches)
 }
 
 // clusterVerdict returns an error unless the cluster has a leader, all nodes vote, and nothing is wrong with them.
@@ -118,10 +136,7 @@ func writeCluster(w io.Writer, cluster api.Cluster) {
 		}
 	}
 	backups := append(explain.BackupFaults(cluster.Nodes), explain.NoBackups(cluster.Nodes)...)
-	for _, cause := range slices.Concat(explain.Disks(cluster.Nodes), backups, explain.Upgrade(cluster)) {
-		fmt.Fprintln(w)
-		writeWhy(w, cause, "")
-	}
+	writeConcerns(w, slices.Concat(explain.OutdatedTokens(cluster.OutdatedTokens), explain.Disks(cluster.Nodes), backups, explain.Upgrade(cluster)))
 }
 
 func tolerance(voters int) string {

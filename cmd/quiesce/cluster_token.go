@@ -290,6 +290,7 @@ func (c *cli) tokenRenew() *cobra.Command {
 				if err := c.post(cmd.Context(), tokenPath(args[0])+"/end-secret", nil, nil); err != nil {
 					return err
 				}
+				c.warnOfPreviousSecret(cmd.Context(), args[0])
 				return c.done("only the newest secret of token %s works now", args[0])
 			}
 			t, hash, err := c.drawSecret(pinless)
@@ -309,6 +310,20 @@ func (c *cli) tokenRenew() *cobra.Command {
 	addPinless(cmd, &pinless)
 	cmd.MarkFlagsMutuallyExclusive("finish", pinlessFlag)
 	return cmd
+}
+
+// warnOfPreviousSecret only warns, because a leaked secret must be revoked even while it is in use.
+func (c *cli) warnOfPreviousSecret(ctx context.Context, name string) {
+	var cluster api.Cluster
+	if err := c.call(ctx, http.MethodGet, "/v1/cluster", nil, &cluster); err != nil {
+		return // the renewal is finished all the same
+	}
+
+	for _, t := range cluster.OutdatedTokens {
+		if t.Name == name {
+			c.say(fmt.Sprintf("warning: a client used the previous secret %s ago. Without the new one, it loses its locks and instances", span(t.AgeMs)))
+		}
+	}
 }
 
 func (c *cli) tokenRm() *cobra.Command {

@@ -40,6 +40,7 @@ var exitCodes = []struct{ code, meaning string }{
 	{fmt.Sprint(exitDivergent), "reconciliation run, watch, once: rows differ or could not be compared, or the reconciliation awaits approval"},
 	{fmt.Sprint(exitDivergent), "cache status --check: a cache is not in step"},
 	{fmt.Sprint(exitDivergent), "status --check: a node is missing or has a warning"},
+	{fmt.Sprint(exitDivergent), "why --check: something needs attention"},
 	{fmt.Sprint(exitDivergent), "diff: apply would change something"},
 	{fmt.Sprint(exitNothing), "cache status --check: there is no cache, or the token may not see any"},
 	{fmt.Sprint(exitNothing), "reconciliation run, watch, once: nothing was compared, as when the cache has none of the keys"},

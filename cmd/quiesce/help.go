@@ -15,7 +15,8 @@ Start here:
   quiesce-node init --mysql URL --redis URL      set up a node; docs/tutorial.md shows each step
   quiesce cache add TABLE                        keep Redis in sync with a MySQL table
   quiesce lock run NAME -- COMMAND               run a command on one machine at a time
-  quiesce rollout new --service NAME --start     restart a service without failed requests`
+  quiesce rollout new --service NAME --start     restart a service without failed requests
+  quiesce why                                    find out what is wrong, and what to do about it`
 
 // everyday has the commands that the first help lists. The others are not marked as hidden, because cobra would not complete them.
 var everyday = []string{
@@ -65,4 +66,14 @@ func sections(root *cobra.Command, listed func(name string) bool) string {
 		fmt.Fprintln(&text)
 	}
 	return text.String()
+}
+
+// otherNames has the commands that people expect from other tools, with what does their job here.
+var otherNames = map[string]string{
+	"quiesce node ls":        "quiesce status lists the nodes",
+	"quiesce node list":      "quiesce status lists the nodes",
+	"quiesce node status":    "quiesce status lists the nodes",
+	"quiesce cache pause":    "quiesce outbox pause --mapping NAME pauses a cache",
+	"quiesce cache resume":   "quiesce outbox resume --mapping NAME resumes a cache",
+	"quiesce rollout status": "quiesce rollout ls lists the rollouts, and quiesce rollout show ID shows one",
 }

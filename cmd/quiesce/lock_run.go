@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -466,6 +467,8 @@ type holding struct {
 	locks   *client.Locks
 
 	why string // why the command had to end; empty if it did not have to
+
+	tokenRefused atomic.Bool // at the last check of the locks
 }
 
 // attend returns when the command has ended.
@@ -533,6 +536,8 @@ func (h *holding) reason() string {
 		return "the lock was revoked"
 	case errors.Is(h.locks.Err(), client.ErrLockTaken):
 		return "the lock was taken by force or handed off"
+	case h.tokenRefused.Load():
+		return "the lease could not be renewed, because the cluster refuses the access token, which was revoked or renewed"
 	}
 	return "the lease could not be renewed in time"
 }
@@ -550,7 +555,11 @@ func (h *holding) watch(ctx context.Context, taken chan<- string) {
 		for _, name := range h.names {
 			var answer api.LockValidity
 			ask := api.ValidateLock{Name: name, Token: h.locks.Token(name)}
-			if err := h.client.Call(ctx, http.MethodPost, "/v1/locks/validate", ask, &answer); err == nil && !answer.Valid {
+			err := h.client.Call(ctx, http.MethodPost, "/v1/locks/validate", ask, &answer)
+			if ctx.Err() == nil {
+				h.tokenRefused.Store(refusedWith(err, api.CodeTokenInvalid))
+			}
+			if err == nil && !answer.Valid {
 				taken <- name
 				return
 			}

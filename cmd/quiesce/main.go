@@ -4,6 +4,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/token"
@@ -63,7 +65,13 @@ func (c *cli) run(args []string) int {
 	root.SetArgs(args)
 	root.SetOut(c.out)
 	root.SetErr(c.err)
-	return c.exit(root.Execute())
+
+	// Cobra does not pass a flag from before the command to its FlagErrorFunc, so this is the one place that sees both positions.
+	err := root.Execute()
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedName() == "addr" {
+		err = advise(usage("%w", unknown), "--addrs takes the addresses of the nodes")
+	}
+	return c.exit(err)
 }
 
 func (c *cli) root() *cobra.Command {
@@ -165,6 +173,9 @@ func wantsCommand(cmd *cobra.Command, args []string) error {
 	}
 	cmd.SuggestionsMinimumDistance = typosMax
 	err := usage("%s has no command %q", cmd.CommandPath(), args[0])
+	if other := otherNames[cmd.CommandPath()+" "+args[0]]; other != "" {
+		return advise(err, "%s", other)
+	}
 	if names := cmd.SuggestionsFor(args[0]); len(names) > 0 {
 		return advise(err, "did you mean %s?", strings.Join(names, " or "))
 	}

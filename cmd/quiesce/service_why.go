@@ -15,7 +15,8 @@ import (
 )
 
 func (c *cli) whyCommand() *cobra.Command {
-	return &cobra.Command{
+	var check bool
+	cmd := &cobra.Command{
 		Use:   "why [SERVICE|SERVICE/INSTANCE|rollout/ID|lock/NAME|cache/NAME|reconciliation/ID|cluster]",
 		Short: "Explain why something is stuck or wrong, and what to do about it",
 		Example: `  quiesce why                 # all that needs attention
@@ -29,7 +30,10 @@ func (c *cli) whyCommand() *cobra.Command {
 		ValidArgsFunction: c.offer("service", "instance"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return c.showConcerns(cmd.Context())
+				return c.showConcerns(cmd.Context(), check)
+			}
+			if check {
+				return usage("--check covers everything, and takes no argument")
 			}
 			about, err := c.aboutWhat(cmd.Context(), args[0])
 			if err != nil {
@@ -38,6 +42,10 @@ func (c *cli) whyCommand() *cobra.Command {
 			var why api.Why
 			err = c.call(cmd.Context(), http.MethodGet, withQuery("/v1/why", url.Values{"about": {about}}), nil, &why)
 			if refused := refusalOf(err); refused != nil && refused.Code == api.CodeServiceNotFound {
+				asCache := withQuery("/v1/why", url.Values{"about": {"cache/" + args[0]}})
+				if c.call(cmd.Context(), http.MethodGet, asCache, nil, &why) == nil {
+					return c.show(why, func(w io.Writer) { writeWhy(w, why, "") })
+				}
 				return advise(err, "%s; for a cache, run quiesce why %s", nextSteps[refused.Code], argument("cache/"+args[0]))
 			}
 			if err != nil {
@@ -46,14 +54,32 @@ func (c *cli) whyCommand() *cobra.Command {
 			return c.show(why, func(w io.Writer) { writeWhy(w, why, "") })
 		},
 	}
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 65 if a node, a cache, a service or anything else needs attention")
+	return cmd
 }
 
-func (c *cli) showConcerns(ctx context.Context) error {
+func (c *cli) showConcerns(ctx context.Context, check bool) error {
 	why, err := page.NeedsAttention(ctx, c.call)
 	if err != nil {
 		return err
 	}
-	return c.show(why, func(w io.Writer) { writeWhy(w, why, "") })
+	if err := c.show(why, func(w io.Writer) { writeWhy(w, why, "") }); err != nil {
+		return err
+	}
+
+	needsAttention := len(why.Children) > 0 || why.Next != "" // a cluster without a leader may have only advice
+	if check && needsAttention {
+		return silently(exitDivergent)
+	}
+	return nil
+}
+
+// writeConcerns prints each explanation as a paragraph.
+func writeConcerns(w io.Writer, concerns []api.Why) {
+	for _, why := range concerns {
+		fmt.Fprintln(w)
+		writeWhy(w, why, "")
+	}
 }
 
 // aboutWhat returns the query for the object that a person has named.

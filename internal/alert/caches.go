@@ -31,7 +31,13 @@ func (before outOfStep) observe(caches []api.Cache, found map[subject]Notice) ou
 		}
 		now[c.Name] = began
 		lagMs := uint64(time.Since(began).Milliseconds())
-		found[subject{Cache, c.Name}] = Notice{Kind: Cache, State: Firing, Mapping: c.Name, Reason: c.Reason, LagMs: lagMs}
+		found[subject{Cache, c.Name}] = Notice{Kind: Cache, State: Firing, Mapping: c.Name, Reason: c.Reason, LagMs: lagMs, Incident: c.Incident}
+
+		// A hook may have asked only for lags.
+		if lag, late := found[subject{Lag, c.Name}]; late {
+			lag.Incident = c.Incident
+			found[subject{Lag, c.Name}] = lag
+		}
 	}
 	return now
 }

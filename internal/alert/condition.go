@@ -3,6 +3,7 @@ package alert
 import (
 	"time"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 )
 
@@ -25,6 +26,8 @@ type Notice struct {
 	Reconciliation uint64         `json:"reconciliation,omitempty"`
 	Pending        int            `json:"pending,omitempty"`
 	Text           string         `json:"text,omitempty"` // the same as a sentence
+
+	Incident *api.Incident `json:"incident,omitempty"` // the failure of a server that holds the cache up
 }
 
 // State is the state of a condition.

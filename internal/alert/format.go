@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 // Format is the form of a webhook's body.
@@ -80,6 +82,9 @@ func (n Notice) sentence() string {
 	}
 	if n.State == Resolved {
 		return fmt.Sprintf("Resolved: cache %s %s.", n.Mapping, what)
+	}
+	if x := n.Incident; x != nil {
+		what += ", because " + explain.IncidentCause(*x) + explain.IncidentEvidence(*x)
 	}
 	return fmt.Sprintf("Cache %s %s. See: %s", n.Mapping, what, next)
 }

@@ -82,6 +82,8 @@ func (t *teller) news(now map[subject]Notice) []Notice {
 			delete(now, s)
 		case !known || grew(had.Notice, n) && time.Since(had.at) >= t.task.cfg.Repeat:
 			out = append(out, n)
+		case had.Incident == nil && n.Incident != nil: // the cause was not known at the first notice, and should not wait
+			out = append(out, n)
 		case t.hook.Format == FormatAlertmanager && time.Since(had.at) >= t.task.cfg.Repeat/renewals:
 			out = append(out, n)
 		}

@@ -20,16 +20,19 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 		if c.State == api.CacheBehind && c.CurrentAgeMs != nil {
 			w.SinceMs = max(1, *c.CurrentAgeMs)
 		}
+		if c.Incident != nil {
+			w.SinceMs = max(w.SinceMs, c.Incident.SinceMs)
+		}
 	}
 
 	if x := c.Example; x != nil {
 		w.Children = append(w.Children, api.Why{Text: sentence("For example, " + WrongKey(*x))})
 	}
-	// Under a cache that differs for another reason, such as a dead letter, "0 differences" would seem to contradict the verdict.
-	if x := c.SpotChecks; x != nil && x.AgeMs != nil && (x.Different > 0 || c.State != api.CacheDifferent) {
-		w.Children = append(w.Children, api.Why{Text: spotChecks(*x)})
+	inStep := c.State == api.CacheInStep
+	if x := c.SpotChecks; x != nil && x.AgeMs != nil && !Reassures(c, x.Different) {
+		w.Children = append(w.Children, api.Why{Text: spotChecks(*x, inStep)})
 	}
-	if c.SettledAgeMs != nil {
+	if c.SettledAgeMs != nil && inStep {
 		text := fmt.Sprintf("No reader can still store an old version of a row that last changed more than %s ago.", roughly(*c.SettledAgeMs))
 		w.Children = append(w.Children, api.Why{Text: text})
 	}
@@ -46,22 +49,28 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	for _, p := range open {
 		w.Children = append(w.Children, Reconciliation(p))
 	}
-	if last := c.Compared; last != nil {
+	if last := c.Compared; last != nil && !Reassures(c, last.Different) {
 		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Its last comparison is reconciliation %d: %s.", last.Reconciliation, compared(*last)),
 			SinceMs: max(1, last.AgeMs), Past: true})
 	}
 	return w
 }
 
-// BrokenCaches names the first few caches that are not in step, and that the leader is not repairing.
+// Reassures reports whether a count of differences must be left out, because "0 different" would contradict the cache's state.
+func Reassures(c api.Cache, different uint64) bool {
+	return c.State != api.CacheInStep && different == 0
+}
+
+// BrokenCaches names the failing servers, and the first few other caches that are not in step, and that the leader is not repairing.
 func BrokenCaches(caches []api.Cache) (broken []api.Why) {
 	const namedMax = 5
+	broken = Incidents(caches)
 	for _, c := range caches {
 		justBehind := c.State == api.CacheBehind && (c.Routine || c.Reason == api.CacheCatchingUp)
-		if c.State == api.CacheInStep || c.State == api.CacheRepairing || justBehind {
+		if c.State == api.CacheInStep || c.State == api.CacheRepairing || justBehind || c.Incident != nil {
 			continue
 		}
-		if len(broken) == namedMax {
+		if len(broken) >= namedMax {
 			return append(broken, api.Why{Text: "More caches need attention.", Next: "quiesce cache status"})
 		}
 		why := Cache(c, nil)
@@ -114,12 +123,17 @@ var keyClasses = map[string]string{
 	"no_ttl": "has no expiry", "wrong_ttl": "expires later than it should, or although it should stay", "orphan": "has no row",
 }
 
-func spotChecks(x api.SpotChecks) string {
+func spotChecks(x api.SpotChecks, inStep bool) string {
+	result := fmt.Sprintf("In the last hour, spot checks compared %s and found %s.", counted(int(x.Rows), "row"), counted(int(x.Different), "difference"))
+	if !inStep { // they may have stopped
+		return result
+	}
+
 	pace := "They find any wrong key within " + roughly(x.AllRowsEveryMs)
 	if x.TableEveryMs > 0 && roughly(x.TableEveryMs) != roughly(x.AllRowsEveryMs) {
 		pace = fmt.Sprintf("They reach every row within %s, and find a key without a row within %s", roughly(x.TableEveryMs), roughly(x.AllRowsEveryMs))
 	}
-	return fmt.Sprintf("In the last hour, spot checks compared %s and found %s. %s.", counted(int(x.Rows), "row"), counted(int(x.Different), "difference"), pace)
+	return result + " " + pace + "."
 }
 
 // WrongKey says how a key differs.

@@ -47,7 +47,7 @@ func Cluster(c api.Cluster) api.Why {
 	for _, warning := range c.Warnings {
 		causes = append(causes, api.Why{Text: sentence(warning)})
 	}
-	causes = slices.Concat(causes, Disks(c.Nodes), Upgrade(c))
+	causes = slices.Concat(causes, OutdatedTokens(c.OutdatedTokens), Disks(c.Nodes), Upgrade(c))
 
 	needed := voters/2 + 1
 	count := quorum(answering, voters, needed, len(c.Nodes)-voters)

@@ -10,7 +10,7 @@ import (
 
 var (
 	descState    = prometheus.NewDesc("quiesce_cache_state", "1 for the state that a cache is in, 0 for the others. Only on the leader.", []string{"mapping", "state"}, nil)
-	descCurrent  = prometheus.NewDesc("quiesce_cache_current_age_seconds", "Older changes have reached Redis; absent if there is no such time. Only on the leader.", []string{"mapping"}, nil)
+	descCurrent  = prometheus.NewDesc("quiesce_cache_current_age_seconds", "Time since the cache was last current; it keeps growing during any failure. Only on the leader.", []string{"mapping"}, nil)
 	descCompared = prometheus.NewDesc("quiesce_cache_compared_age_seconds", "Time since the last reconciliation of the whole table. Only on the leader.", []string{"mapping"}, nil)
 
 	descSettled = prometheus.NewDesc("quiesce_cache_settled_age_seconds",
@@ -49,8 +49,8 @@ func (x cacheCollector) Collect(out chan<- prometheus.Metric) {
 			out <- prometheus.MustNewConstMetric(descState, prometheus.GaugeValue, in[state], c.Name, state)
 		}
 
-		if c.CurrentAgeMs != nil {
-			out <- prometheus.MustNewConstMetric(descCurrent, prometheus.GaugeValue, float64(*c.CurrentAgeMs)/1000, c.Name)
+		if c.AgeMs != nil {
+			out <- prometheus.MustNewConstMetric(descCurrent, prometheus.GaugeValue, float64(*c.AgeMs)/1000, c.Name)
 		}
 		if c.SettledAgeMs != nil {
 			out <- prometheus.MustNewConstMetric(descSettled, prometheus.GaugeValue, float64(*c.SettledAgeMs)/1000, c.Name)

@@ -19,8 +19,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/node/config"
@@ -73,7 +75,8 @@ func Check(ctx context.Context, cfg config.Config) []Finding {
 	}
 
 	findings = append(findings, secretsOfRoot(cfg)...)
-	return append(findings, try(ctx, slices.Concat(folderTrials(cfg), networkTrials(cfg), serverTrials(cfg)))...)
+	findings = append(findings, try(ctx, slices.Concat(folderTrials(cfg), networkTrials(cfg), serverTrials(cfg)))...)
+	return append(findings, incidentFindings(ctx, cfg)...)
 }
 
 // CheckServers is the part of [Check] that tries the sources and the targets, which any machine can do.
@@ -367,7 +370,14 @@ func checkTarget(ctx context.Context, name string, c config.TargetConfig) (strin
 		return "", err
 	}
 
+	if err := target.CheckWrites(ctx); err != nil {
+		return "", fmt.Errorf("%s (%s: %s)", incident.Cause(fsm.ServerTarget, err), c.Where(), incident.Quote(err))
+	}
+
 	warnings, err := target.CheckRoom(ctx, id)
+	if isFull(target, id) {
+		warnings = append(warnings, redisFull)
+	}
 	if len(warnings) > 0 {
 		return "", doubt{errors.New(strings.Join(warnings, "; "))}
 	}

@@ -47,6 +47,8 @@ type Node struct {
 	reloading sync.Mutex
 	loaded    config.Config // that was taken over last; guarded by reloading
 	closed    bool          // likewise
+
+	reloadFailure atomic.Pointer[string] // the error of the last reload; nil if it succeeded
 }
 
 // Open opens the listeners and the data folder. After an error it closes them again.
@@ -108,7 +110,7 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 
 // warnings returns what is wrong with this process, for the status of the cluster.
 func (n *Node) warnings() []string {
-	all := []string{n.overload.Warning(n.cfg.NodeID), logSinkOf(n.log).warning(n.cfg.NodeID)}
+	all := []string{n.overload.Warning(n.cfg.NodeID), logSinkOf(n.log).warning(n.cfg.NodeID), n.reloadWarning()}
 	return slices.DeleteFunc(all, func(warning string) bool { return warning == "" })
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/node/config"
@@ -30,7 +31,7 @@ type readers struct {
 }
 
 func openReaders(cfg config.Config, servers *servers, log taskLog, mappings catalog.Mappings, tables *catalog.TableChecks,
-	delivery *outbox.Task, progress chan<- struct{}, logger *slog.Logger) (*readers, error) {
+	delivery *outbox.Task, progress chan<- struct{}, incidents *incident.Board, logger *slog.Logger) (*readers, error) {
 	binlogs, err := openBinlogs(servers)
 	if err != nil {
 		return nil, err
@@ -42,13 +43,13 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 	}
 	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Logger: logger,
 		Deliver: delivery.DeliverNow, DeliverImages: delivery.DeliverImages, Remove: delivery.RemoveNow,
-		ReadsRows: readsRows, Level: log.Level, Shards: servers.shards, Progress: progress})
+		ReadsRows: readsRows, Level: log.Level, Shards: servers.shards, Progress: progress, Incidents: incidents})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}
 
 	relays, err := relay.New(cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed},
-		Sources: servers.relayServers(), Logger: logger, Unused: captures.CapturesAll, Level: log.Level, Progress: progress})
+		Sources: servers.relayServers(), Logger: logger, Unused: captures.CapturesAll, Level: log.Level, Progress: progress, Incidents: incidents})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}

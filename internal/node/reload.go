@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/reach"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 var (
@@ -33,16 +35,30 @@ func (n *Node) Reload(load func() (config.Config, error)) error {
 		changed, err = n.takeOver(cfg)
 	}
 	if err != nil {
-		n.log.Error("the configuration was not reloaded; the former settings stay in force", "error", strings.ReplaceAll(err.Error(), "\n", "; "))
+		failure := strings.ReplaceAll(err.Error(), "\n", "; ")
+		n.reloadFailure.Store(&failure)
+		n.log.Error("the configuration was not reloaded; the former settings stay in force", "error", failure)
 		return err
 	}
 
+	n.reloadFailure.Store(nil)
 	n.warnOf(cfg)
 	if later := slices.DeleteFunc(config.Diff(n.cfg, cfg), isReloadable); len(later) > 0 {
 		n.log.Warn("some changed settings need a restart", "settings", strings.Join(later, ", "))
 	}
 	n.log.Info("reloaded", "changed", strings.Join(changed, ", "))
 	return nil
+}
+
+// reloadWarning returns a sentence if the last reload has failed, because the sender of a signal gets no response.
+func (n *Node) reloadWarning() string {
+	const failureBytesMax = 400
+	failure := n.reloadFailure.Load()
+	if failure == nil {
+		return ""
+	}
+	return fmt.Sprintf("Node %s could not reload its configuration, and keeps its previous settings (%s). Correct the file, and reload again.",
+		n.cfg.NodeID, text.Clip(text.Escape(*failure), failureBytesMax))
 }
 
 func isReloadable(setting string) bool { return slices.Contains(reloadable, setting) }

@@ -17,6 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/cache/repeat"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/node/config"
@@ -220,8 +221,28 @@ func (p *servers) Target(ctx context.Context, name string) (api.Server, bool) {
 	server := api.Server{Reachable: true, Role: id.Role, Flavour: "redis " + id.Version}
 	if err := t.Check(ctx); err != nil {
 		server.Detail = catalog.PublicReason(err)
+	} else if err := t.CheckWrites(ctx); err != nil {
+		server.Detail = incident.Cause(fsm.ServerTarget, err)
+	} else if isFull(t, id) {
+		server.Detail = redisFull
 	}
 	return server, true
+}
+
+const redisFull = "Redis has used over 90 % of its maxmemory, so Quiesce adds no keys; give it more memory"
+
+// isFull leaves out a Redis that evicts keys to make room, because being full is its normal state.
+func isFull(t *rediscache.Target, id rediscache.Identity) bool {
+	headroom, limited := id.Room()
+	return limited && headroom == 0 && !id.EvictsAnyKey() && !t.MayEvict()
+}
+
+// address returns where a source or a target of this configuration is.
+func (p *servers) address(kind fsm.ServerKind, name string) string {
+	if kind == fsm.ServerTarget {
+		return p.cfg.Targets[name].Where()
+	}
+	return p.sources[name].Where()
 }
 
 // outboxView implements httpapi.Outbox.

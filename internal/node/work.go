@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"maps"
@@ -22,6 +23,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/querycache"
 	"github.com/quiescehq/quiesce/internal/cache/repeat"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/reaper"
@@ -60,6 +62,8 @@ type wiring struct {
 	compiled *mapping.Cache
 	progress chan struct{} // delivery and the readers wake the barriers through it
 
+	incidents *incident.Board // the tasks note the failures of servers on it, and health reports them
+
 	claims       *claim.Keeper
 	queryCaches  *querycache.Task
 	delivery     *outbox.Task
@@ -76,6 +80,7 @@ type wiring struct {
 // openTasks builds everything on the servers. It starts nothing.
 func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger) error {
 	wire := &wiring{work: w, log: log, logger: logger, compiled: &mapping.Cache{}, progress: make(chan struct{}, 1)}
+	wire.incidents = &incident.Board{Address: w.servers.address}
 
 	// Write changed rows to Redis, unless another cache has claimed the keys.
 	wire.openClaims()
@@ -135,6 +140,7 @@ func (w *wiring) openClaims() {
 func (w *wiring) openDelivery() (err error) {
 	parts := w.servers.outboxServers(w.compiled, w.log.Level)
 	parts.Holds = w.claims.Holds
+	parts.Incidents = w.incidents
 
 	// No row names the keys of a query cache, so delivery invalidates them by prefix.
 	w.queryCaches = querycache.New(w.log, w.servers.targets, w.logger)
@@ -169,7 +175,7 @@ func (w *wiring) openCatalog() {
 // openCapture builds the readers of binary logs and outbox tables. If a later step fails, [work.close] closes them.
 func (w *wiring) openCapture() (err error) {
 	w.delivery.SignalProgress(w.progress)
-	w.readers, err = openReaders(w.servers.cfg, w.servers, w.log, w.mappings, w.tableChecks, w.delivery, w.progress, w.logger)
+	w.readers, err = openReaders(w.servers.cfg, w.servers, w.log, w.mappings, w.tableChecks, w.delivery, w.progress, w.incidents, w.logger)
 	return err
 }
 
@@ -212,6 +218,8 @@ func (w *wiring) openFailover() (err error) {
 		ClusterID:     w.log.ClusterID,
 		Logger:        w.logger,
 		OnlyWatches:   true, // health starts the repairs
+		Incidents:     w.incidents,
+		CheckWrites:   func(ctx context.Context, target string) error { return w.servers.targets[target].CheckWrites(ctx) },
 		SourceMoved:   w.sourceMoved,
 		CapturedSince: w.readers.capture.HasSeenSince,
 		Publisher:     failover.Publisher{Targets: w.servers.targets, Offers: w.freshness, Leads: w.log.Read},
@@ -235,6 +243,7 @@ func (w *wiring) openHealth(prober *reach.Prober) {
 		Deliveries: w.delivery,
 		Spots:      w.reconciler,
 		Templates:  w.scout,
+		Incident:   w.incidents.Of,
 		FenceFault: w.readers.relays.FenceFault,
 		PrefixNote: w.queryCaches.Note,
 		Logger:     w.logger,

@@ -71,7 +71,7 @@ func attention(r *reader, limit int) *concerns {
 
 // add returns the explanation that it has added, or nil.
 func (c *concerns) add(bad bool, kind, parameter string, subject any) *api.Why {
-	if len(c.concerns) == c.limit {
+	if len(c.concerns) >= c.limit {
 		c.more++
 		return nil
 	}
@@ -99,6 +99,11 @@ func (c *concerns) addCaches() {
 		return
 	}
 
+	// A failing server is one concern, however many caches it holds up.
+	for _, why := range explain.Incidents(found.Caches) {
+		c.concerns = append(c.concerns, concern{&why, "servers", true})
+	}
+
 	right := 0
 	var alike [][]api.Cache // those with the same cause
 	for _, cache := range worstFirst(found.Caches) {
@@ -106,6 +111,7 @@ func (c *concerns) addCaches() {
 		switch {
 		case cache.State == api.CacheInStep:
 			right++
+		case cache.Incident != nil:
 		case at < 0:
 			alike = append(alike, []api.Cache{cache})
 		default:

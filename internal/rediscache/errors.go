@@ -126,3 +126,24 @@ func scriptErrorClass(reply string) error {
 	}
 	return ErrUnexpected
 }
+
+// CodeMaxClients is the result of [ErrorCode] for a server with too many connections, whose reply has no code of its own.
+const CodeMaxClients = "MAXCLIENTS"
+
+// ErrorCode returns the code of the server's reply in an error, such as MISCONF. It returns "" for an unknown code, or without a reply.
+func ErrorCode(err error) string {
+	reply, refused := errors.AsType[redis.Error](err)
+	if !refused {
+		return ""
+	}
+	if strings.HasPrefix(reply.Error(), maxClientsReply) {
+		return CodeMaxClients
+	}
+
+	for word := range strings.FieldsSeq(reply.Error()) { // Redis 6 puts the code in the middle of a script's error
+		if code := strings.TrimPrefix(word, "-"); errorClasses[code] != nil {
+			return code
+		}
+	}
+	return ""
+}

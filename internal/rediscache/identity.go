@@ -55,6 +55,8 @@ type Server struct {
 	AOF      bool
 	Offset   int64 // end of its replication stream
 	Replicas []Replica
+
+	writesAtRisk bool // its last save has failed, or it has none of the replicas that it requires
 }
 
 // Replica is one replica, as its primary describes it.
@@ -191,6 +193,8 @@ func (p selfPortrait) server(addr string) Server {
 		MaxMemory:       number("maxmemory"),
 		Offset:          number("master_repl_offset"),
 	}
+	saveFailed := fields["rdb_last_bgsave_status"] == "err" || fields["aof_last_write_status"] == "err"
+	s.writesAtRisk = saveFailed || fields["min_slaves_good_slaves"] == "0"
 	wasReplica := fields["second_repl_offset"] != "-1"
 	s.StartedEmpty = fields["rdb_last_load_keys_loaded"] == "0" && !s.AOF && !wasReplica
 	for i := range number("connected_slaves") {

@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/cache/overflow"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/pause"
@@ -211,6 +212,7 @@ func (r *reader) keyColumns(m fsm.Mapping) []mapping.Column {
 // fail notes why a session has ended, and waits before the next one.
 func (r *reader) fail(ctx context.Context, err error) {
 	fault, remedy := r.warnOnce(err)
+	r.noteIncident(err)
 	r.verifiedAt = time.Time{}
 
 	if errors.Is(err, binlog.ErrLost) {
@@ -223,6 +225,17 @@ func (r *reader) fail(ctx context.Context, err error) {
 	r.state.set(StateFailing, fault, remedy)
 	r.retryDelay = min(max(2*r.retryDelay, r.task.config.RetryMin), r.task.config.RetryMax)
 	_ = pause.For(ctx, r.retryDelay) // run looks at ctx
+}
+
+// noteIncident reports how a session has ended, or with nil that one works. A failure that is not the server's counts as a success.
+func (r *reader) noteIncident(err error) {
+	if unfit, ok := errors.AsType[*binlog.UnfitError](err); ok {
+		err = &incident.Diagnosis{Cause: unfit.Why, Next: unfit.Mend}
+	}
+	if errors.Is(err, errNotLogged) || errors.Is(err, binlog.ErrLost) {
+		err = nil
+	}
+	r.task.Incidents.Note(incident.Attempt{Kind: fsm.ServerSource, Server: r.name, Activity: incident.ReadingBinlog}, err)
 }
 
 // warnOnce logs a failure, unless it is the one before. It returns its text for users.
@@ -248,6 +261,7 @@ func (r *reader) warnOnce(err error) (fault, remedy string) {
 func (r *reader) noteRunning() {
 	if r.lastWarning != "" {
 		r.logger.Info("the binary log is read again")
+		r.noteIncident(nil)
 	}
 	r.lastWarning = ""
 	r.retryDelay = 0

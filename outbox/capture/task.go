@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -55,6 +56,8 @@ type Parts struct {
 	Log     Log
 	Sources map[string]*binlog.Server
 	Logger  *slog.Logger
+	// Incidents is told the result of each attempt to read a binary log. It may be nil.
+	Incidents *incident.Board
 	// Tables compares a mapping with its table, and logs a change. It is called after DDL.
 	Tables func(ctx context.Context, mapping string) bool
 	// Deliver delivers rows without events if it can, and returns the others: see outbox.Task.DeliverNow. It may be nil.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	login "github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/incident"
 )
 
 const (
@@ -85,6 +86,7 @@ func (t *Task) checkAddress(ctx context.Context, name serverName, within time.Du
 		defer cancel()
 		if err := a.follow(bounded); ctx.Err() == nil {
 			a.note(err)
+			t.Incidents.Note(incident.Attempt{Kind: name.kind, Server: name.name, Activity: incident.Connecting}, err)
 		}
 	}
 }

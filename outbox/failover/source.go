@@ -8,6 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -40,6 +41,7 @@ func (w *sourceWatch) look(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
 	defer cancel()
 	now, err := w.source.Position(call)
+	w.task.Incidents.Note(incident.Attempt{Kind: fsm.ServerSource, Server: w.name, Activity: incident.Probing}, err)
 	if err != nil {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -74,6 +75,7 @@ func (w *targetWatch) look(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
 	defer cancel()
 	id, err := w.target.Identity(call)
+	w.noteIncident(call, id, err)
 	if err != nil || id.Life == "" || id.Role != rediscache.RolePrimary || id.Loading || !used && markerRecord.Identity == "" {
 		return
 	}
@@ -122,6 +124,18 @@ func (w *targetWatch) look(ctx context.Context) {
 		sighting.Next = onEachPrimary(id, markerStore.MarkerGrant())
 	}
 	w.task.saw(fsm.ServerTarget, w.name, sighting)
+}
+
+// noteIncident reports the result of asking for the identity. A server can respond and still refuse writes, so it tries one if the
+// identity gives a reason. A healthy server gets no further command.
+func (w *targetWatch) noteIncident(ctx context.Context, id rediscache.Identity, err error) {
+	if err == nil && id.MayRefuseWrites() && w.task.CheckWrites != nil {
+		err = w.task.CheckWrites(ctx, w.name)
+	}
+	if err == nil && id.Role != rediscache.RolePrimary { // a replica may be writable
+		err = rediscache.ErrNotPrimary
+	}
+	w.task.Incidents.Note(incident.Attempt{Kind: fsm.ServerTarget, Server: w.name, Activity: incident.Probing}, err)
 }
 
 // onEachPrimary returns the shell command that sends a command to each primary of a target.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -95,6 +96,10 @@ type Parts struct {
 	Upstream func(ctx context.Context, source string) (mysql.Upstream, error)
 	// Publisher may be zero. No watermarks are published then.
 	Publisher Publisher
+	// Incidents is told the result of each probe. It may be nil.
+	Incidents *incident.Board
+	// CheckWrites returns the error with which a target refuses all writes. It may be nil.
+	CheckWrites func(ctx context.Context, target string) error
 }
 
 // Task observes the servers while this node leads.

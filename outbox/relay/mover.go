@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/overflow"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -74,6 +75,7 @@ func (m *mover) step(ctx context.Context) time.Duration {
 	began := time.Now()
 	m.logTook = 0
 	read, whole, err := m.move(ctx)
+	m.noteIncident(err)
 	switch {
 	case ctx.Err() != nil:
 		return aLongTime
@@ -101,6 +103,16 @@ func (m *mover) step(ctx context.Context) time.Duration {
 	m.limit = min(2*m.limit, m.task.config.RowsMax)
 	m.state.update(func(s *Status) { s.State, s.Detail = StateRunning, "" })
 	return m.pace(read, whole, time.Since(began))
+}
+
+// noteIncident reports the result of a step. A failure that is not the server's counts as a success.
+func (m *mover) noteIncident(err error) {
+	for _, other := range []error{errFull, errNotLogged, errMapper, mysql.ErrNoTables} {
+		if errors.Is(err, other) {
+			err = nil
+		}
+	}
+	m.task.Incidents.Note(incident.Attempt{Kind: fsm.ServerSource, Server: m.name, Activity: incident.ReadingOutbox}, err)
 }
 
 // pace returns the time until the next reading: none after a full batch, a short one after any rows, and an increasing

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -27,6 +28,8 @@ type Parts struct {
 	Unused func(source string) bool
 	// Level returns the level of the log that all members have. It may be nil.
 	Level func() int
+	// Incidents is told the result of each reading of an outbox table. It may be nil.
+	Incidents *incident.Board
 	// Progress gets a signal, if it has room, when [Task.ReadAsOf] has advanced. It may be nil.
 	Progress chan<- struct{}
 }

@@ -234,15 +234,17 @@ func (t *Task) undelivered(f *Facts, b *barrier) (found *finding) {
 		case blocked == blockedByLock:
 			found.why += "; another MySQL session holds a lock on the table"
 		case e.Failure != "":
-			found.why += "; the last attempt failed with " + e.Failure
+			found.why += "; the last attempt failed: " + failureText(e)
 			found.next = "quiesce outbox ls --mapping " + name
-			if f.Mapping.Sharded() {
-				found.why += " (" + e.Detail + ")"
-			}
 		}
 		return false
 	})
 	return found
+}
+
+// failureText describes the last failure of an event. It leaves out the detail of a row's own failure, which may name its key.
+func failureText(e fsm.Event) string {
+	return cmp.Or(deadCauses[e.Failure], e.Detail, e.Failure)
 }
 
 // deliveredSoon reports whether a pending event is neither put off nor failing. The event of a row that changes all the time keeps

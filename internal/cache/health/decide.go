@@ -44,14 +44,16 @@ func Decide(f *Facts) Decision {
 	}
 
 	// The status shows only one finding, so this order is their priority.
-	first := cmp.Or(obstacles.missed, f.inactive(), spotted, late, f.surplus(repair), f.relapsed(), f.doubt(), f.unsettled(), f.unmatched(), f.unspotted(),
-		obstacles.first(), f.notCurrent())
+	first := cmp.Or(obstacles.missed, f.inactive(), spotted, late, f.targetFailing(), f.surplus(repair), f.relapsed(), f.doubt(),
+		f.unsettled(), f.unmatched(), f.unspotted(), obstacles.first(), f.notCurrent())
 	if first != nil {
 		status.State = first.state
 		status.Reason = first.reason
 		status.Why = first.why
 		status.Next = first.next
 		status.Routine = first.routine
+		status.Pause = first.pause
+		f.blameIncident(&status)
 	}
 	return Decision{Status: status, Repair: repair}
 }
@@ -60,6 +62,8 @@ func Decide(f *Facts) Decision {
 type finding struct {
 	state, reason string // codes of package api
 	why, next     string // for people
+
+	pause *api.OutboxPause // with the reason paused
 
 	onlyLater bool // it concerns only changes after the last barrier that passed
 	routine   bool // nothing is known to be wrong; the leader only has not looked yet

@@ -3,6 +3,7 @@ package health
 import (
 	"time"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -38,6 +39,8 @@ type Facts struct {
 	TemplateNote   string      // what speaks against a template that counts as seen
 	PrefixNote     string      // see Parts
 	Found          *spot.Found // only while a spot check reports new differences
+
+	SourceIncident, TargetIncident *api.Incident // nil while the server works
 
 	// MayRepair replaces the rule on Horizon. It is for failover.Parts.MayRepair, and otherwise nil.
 	MayRepair func(fsm.Mapping, fsm.Need) (begin, early bool)

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -38,7 +39,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 	case f.Claim.Rival != "" && !f.Claim.RivalStopped:
 		return unknown(api.CacheKeysClaimed, f.Claim.Rival+" also uses its keys, and will stop when it has noticed that", "")
 	case m.Changed != "":
-		return unknown(api.CacheTableChanged, m.Changed+f.fileRemark(), f.refitCommand())
+		return f.tableChanged()
 	case f.Way.Fault != "":
 		return unknown(api.CacheWayBroken, f.Way.Fault, f.Way.Next)
 	case len(f.shards.unfit) > 0:
@@ -59,9 +60,11 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		why := "only applications report changes, so Quiesce cannot tell whether the cache has all of them; " +
 			"give source " + m.Source + " an outbox account"
 		return cmp.Or(f.outOfMemory(), unknown(api.CacheDirectEvents, why, ""))
+	case f.Way.Checked.IsZero() && f.Way.Doubt != "": // a check has failed, so waiting for one would not help
+		return unknown(api.CacheTableUnchecked, f.Way.Doubt, "")
 	case f.Way.Checked.IsZero():
 		found := unknown(api.CacheTableUnchecked, "the current leader has not checked the table yet", "quiesce cache wait "+m.Name)
-		found.brief = f.Way.Doubt == "" // otherwise a check may have failed
+		found.brief = true
 		return found
 	}
 	return nil
@@ -91,7 +94,9 @@ func (f *Facts) stopped() *finding {
 func (f *Facts) needsRepair(need fsm.Need, repair Repair) *finding {
 	if f.State.Crowded(f.Mapping.Name) {
 		full := behind(api.CacheOutboxFull, need.Cause+"; it will be reconciled when the outbox has room again", "quiesce outbox stats")
-		full.next = cmp.Or(f.paused(), full).next
+		if pause := f.paused(); pause != nil && pause.next != "" {
+			full.next = pause.next
+		}
 		return full
 	}
 	if repair.Postponed != "" {
@@ -155,19 +160,52 @@ func (f *Facts) deadLetters() string {
 	return fmt.Sprintf("%s could not be written to Redis, because %s; fix that before you replay the dead letters", rows, cause)
 }
 
+// tableChanged returns why the mapping no longer fits its table.
+func (f *Facts) tableChanged() *finding {
+	m := f.Mapping
+	if m.Changed != text.Clip(f.Spec.TableGone(), fsm.ErrorBytesMax) {
+		return unknown(api.CacheTableChanged, m.Changed+f.fileRemark(), f.refitCommand())
+	}
+
+	// Only a person knows what has happened to the table, so no single command is right.
+	why := fmt.Sprintf("the table %s is gone, or the source's account may not see it. The cache recovers when you restore the table or "+
+		"the grant. If the table was renamed, run %s --table NEW; if it was dropped for good, run quiesce cache rm %s",
+		strings.Join(f.Spec.Tables(), " or "), f.addCommand(), m.Name)
+	return unknown(api.CacheTableChanged, why+f.fileRemark(), "")
+}
+
 // paused returns the pause that holds the cache's events back.
 func (f *Facts) paused() (found *finding) {
 	m := f.Mapping
-	names := map[fsm.PauseScope]string{fsm.PauseMapping: m.Name, fsm.PauseTarget: m.Target}
 	f.State.Pauses(func(p fsm.Pause) bool {
-		if p.Scope == fsm.PauseAll {
-			found = behind(api.CachePaused, "the outbox is paused", "quiesce outbox resume --all")
-		} else if names[p.Scope] == p.Name || (p.Scope == fsm.PauseSource && m.Uses(p.Name)) {
-			resume := fmt.Sprintf("quiesce outbox resume --%s %s", p.Scope, text.Shell(p.Name))
-			found = behind(api.CachePaused, fmt.Sprintf("%s %s is paused", p.Scope, p.Name), resume)
+		switch {
+		case p.Scope == fsm.PauseAll:
+			found = f.pausedBy(p, api.OutboxScope{All: true})
+		case p.Scope == fsm.PauseMapping && p.Name == m.Name:
+			found = f.pausedBy(p, api.OutboxScope{Mapping: p.Name})
+		case p.Scope == fsm.PauseTarget && p.Name == m.Target:
+			found = f.pausedBy(p, api.OutboxScope{Target: p.Name})
+		case p.Scope == fsm.PauseSource && m.Uses(p.Name):
+			found = f.pausedBy(p, api.OutboxScope{Source: p.Name})
 		}
-		return true
+		return found == nil || found.pause.Reason == "" // another pause must not hide a reason
 	})
+	return found
+}
+
+func (f *Facts) pausedBy(p fsm.Pause, scope api.OutboxScope) *finding {
+	found := behind(api.CachePaused, "the outbox is paused", "quiesce outbox resume --all")
+	if !scope.All {
+		found.why = fmt.Sprintf("%s %s is paused", p.Scope, p.Name)
+		found.next = fmt.Sprintf("quiesce outbox resume --%s %s", p.Scope, text.Shell(p.Name))
+	}
+	found.pause = &api.OutboxPause{OutboxScope: scope, Reason: p.Reason, SinceMs: f.NowMs - p.At, Index: p.Index}
+
+	// The reason may say that resuming does harm. The API adds its text for the callers who may read it.
+	if p.Reason != "" {
+		found.why += "; run " + found.next + " only when the operator's reason no longer applies"
+		found.next = ""
+	}
 	return found
 }
 
@@ -346,7 +384,6 @@ func (f *Facts) unmatched() *finding {
 func (f *Facts) unspotted() *finding {
 	last := f.Mapping.Compared
 	comparedLately := last != nil && f.since(last.FinishedAt) < lookedWithin
-	wait := "quiesce cache wait " + f.Mapping.Name
 
 	switch {
 	case f.Spots.Off != "":
@@ -360,9 +397,9 @@ func (f *Facts) unspotted() *finding {
 	case comparedLately:
 		return nil
 	case f.Spots.Hindrance != "" && f.Now.Sub(f.Spots.Looked) > lookedWithin:
-		return unknown(api.CacheNotSpotChecked, "spot checks cannot run, because "+f.Spots.Hindrance, wait)
+		return unknown(api.CacheNotSpotChecked, "spot checks cannot run, because "+f.Spots.Hindrance, "")
 	case f.Spots.Looked.IsZero():
-		return unknown(api.CacheNotSpotChecked, "the current leader has not made a spot check yet", wait)
+		return unknown(api.CacheNotSpotChecked, "the current leader has not made a spot check yet", "quiesce cache wait "+f.Mapping.Name)
 	}
 	return nil
 }

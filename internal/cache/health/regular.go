@@ -31,6 +31,7 @@ type barriers struct {
 	since     time.Time // when this leader began to follow it
 	delivered time.Time // of the last barrier that passed
 	current   time.Time // of the last barrier that passed while no key was wrong or awaited room
+	currentMs uint64    // the same in cluster time, but never withdrawn; see lastCurrentMs
 	next      *barrier
 	passed    []passed // the last barrier that has settled, and later ones
 	hasPassed bool     // at least one regular barrier has passed
@@ -90,6 +91,7 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	}
 	if b.moment.After(all.current) && b.wrong == nil && obstacles.first() == nil {
 		all.current = b.moment
+		all.currentMs = v.now - min(v.now, uint64(time.Since(b.moment).Milliseconds()))
 		all.notePassed(v, m, b.moment)
 	}
 	return true

@@ -59,6 +59,8 @@ type Parts struct {
 	Progress <-chan struct{}
 	// Blocked returns why the events of a mapping are not delivered, as a code of package outbox, or "".
 	Blocked func(mapping string) string
+	// Incident is implemented by incident.Board. It may be nil.
+	Incident func(kind fsm.ServerKind, server, cache string) *api.Incident
 	// Delivered returns how many rows of a mapping were delivered so far. It may be nil.
 	Delivered func(mapping string) uint64
 	// FenceFault is implemented by relay.Task. It may be nil.
@@ -123,6 +125,7 @@ func (t *Task) Run(ctx context.Context) error {
 	defer running.Wait()
 	running.Go(func() { rounds.serve(ctx) })
 	running.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.Repairs.Look) })
+	running.Go(func() { leader.Every(ctx, repairEvery, nil, t.storeAges) })
 
 	defer t.history.forget()
 	defer t.Offers.replace(nil) // a later term proves nothing about these barriers
@@ -184,6 +187,7 @@ func (t *Task) Status(name string) []api.Cache {
 				f := t.Repairs.facts(v, m)
 				f.Level = level
 				f.progress = progress
+				t.observeIncidents(f)
 				all = append(all, t.withRows(Decide(f).Status, f))
 			}
 			return name == ""
@@ -243,6 +247,9 @@ func (t *Task) barriersOf(m fsm.Mapping) *barriers {
 	if p == nil || p.revision != m.Revision {
 		p = &barriers{revision: m.Revision, since: time.Now(), next: t.newBarrier(m, newBarrierStart())}
 		p.spec = mapping.SpecOf(m.Spec)
+		if former := t.caches[m.Name]; former != nil { // a deploy does not make a late cache younger
+			p.currentMs = former.currentMs
+		}
 		if t.caches != nil {
 			t.caches[m.Name] = p
 			t.nudge(m)

@@ -8,6 +8,7 @@ import (
 // Totals is the status of a cache, with the counters that only the metrics show.
 type Totals struct {
 	api.Cache
+	AgeMs *uint64 // since it was last current; nil if it never can be
 	Rows  Rows
 	Spots spot.Counts // since this node began to lead
 }
@@ -23,7 +24,10 @@ func (t *Task) Totals() (all []Totals) {
 	for _, status := range t.Status("") {
 		totals := Totals{Cache: status}
 		t.locked(func(v view) {
-			m, _ := v.Mapping(status.Name)
+			m, exists := v.Mapping(status.Name)
+			if exists {
+				totals.AgeMs = t.ageMs(v, m)
+			}
 			if status.RowsFrom != "" {
 				totals.Rows = t.Rows(m)
 			}

@@ -17,7 +17,8 @@ const checkHelp = `usage: quiesce-node check [FILE] FLAGS
 
 Tries a configuration before a start, a restart or a reload: its directories, addresses and key, the other nodes, and each
 account of MySQL and Redis. It changes no data, and the node may be running. Give it the node's flags and variables.
-The directories are tried with the permissions of the user who runs it.
+The directories are tried with the permissions of the user who runs it. If the node is running, each failure of a server
+that holds up a cache is shown as a warning.
 
 The exit code is 0 if nothing has failed, 1 if something has, and 64 if the configuration itself is wrong.
 `

@@ -1,0 +1,66 @@
+package health
+
+import (
+	"cmp"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
+)
+
+// observeIncidents adds the failures of a cache's servers.
+func (t *Task) observeIncidents(f *Facts) {
+	if t.Incident == nil {
+		return
+	}
+
+	// A failed delivery says nothing once no change waits, and no further attempt would clear it.
+	m, delivering := f.Mapping, ""
+	if f.State.Pending(m.Name) > 0 {
+		delivering = m.Name
+	}
+
+	f.TargetIncident = t.Incident(fsm.ServerTarget, m.Target, delivering)
+	for _, source := range m.AllSources() {
+		f.SourceIncident = cmp.Or(f.SourceIncident, t.Incident(fsm.ServerSource, source, delivering))
+	}
+}
+
+// targetFailing returns a finding while Redis fails, even if no change waits, because the next one would not arrive.
+func (f *Facts) targetFailing() *finding {
+	if f.TargetIncident == nil {
+		return nil
+	}
+	return behind(api.CacheTargetSilent, "", "") // blameIncident has the words
+}
+
+// blameIncident names the failing server in a status whose reason is only a symptom. The state and the reason stay.
+func (f *Facts) blameIncident(status *api.Cache) {
+	var cause *api.Incident
+	keepsSymptom := f.Mapping.Sharded() // its sentence names the shard
+
+	switch status.Reason {
+	case api.CacheTargetSilent:
+		cause = f.TargetIncident
+	case api.CacheSourceSilent, api.CacheChangesUnread, api.CacheWayBroken, api.CacheTableUnchecked:
+		cause = f.SourceIncident
+	case api.CacheEventsPending, api.CacheCatchingUp, api.CacheNotSpotChecked:
+		cause = cmp.Or(f.TargetIncident, f.SourceIncident)
+	case api.CacheNeedsRepair, api.CacheOutboxFull:
+		cause = cmp.Or(f.TargetIncident, f.SourceIncident)
+		keepsSymptom = true // the repair is still needed after the incident
+	}
+	if cause == nil {
+		return
+	}
+
+	why := explain.IncidentCause(*cause)
+	if keepsSymptom && status.Why != "" {
+		why = status.Why + "; " + why
+	}
+
+	status.Incident = new(*cause)
+	status.Incident.Next = cmp.Or(cause.Next, f.checkCommand())
+	status.Why, status.Next = why, status.Incident.Next
+	status.Routine = false
+}

@@ -1,0 +1,33 @@
+package rediscache
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+)
+
+// MayRefuseWrites reports whether INFO shows a state in which a server usually refuses all writes. [Target.CheckWrites] is certain.
+func (i Identity) MayRefuseWrites() bool {
+	return i.Role != RolePrimary || i.Loading || slices.ContainsFunc(i.Servers, func(s Server) bool { return s.writesAtRisk })
+}
+
+// CheckWrites returns the error with which a primary refuses all writes, as it does when it cannot save to its disk. It changes
+// nothing, because it deletes a field of a key that does not exist.
+func (t *Target) CheckWrites(ctx context.Context) error {
+	const what = "check writes"
+	l, err := t.fleet.layout(ctx)
+	if err != nil {
+		return t.fail(ctx, what, err)
+	}
+
+	for _, key := range l.withMarkerOnEach("check-"+rand.Text(), nil) {
+		at, err := l.nodeOf(slotOf(key))
+		if err == nil {
+			err = l.nodes[at].client.HDel(ctx, key, markerField).Err()
+		}
+		if err != nil && !t.isRefusal(err) { // an account can do without Quiesce's own keys
+			return t.fail(ctx, what, err)
+		}
+	}
+	return nil
+}
