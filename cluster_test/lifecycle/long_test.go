@@ -100,7 +100,8 @@ func TestLong_CacheIsNeverSilentlyWrong(t *testing.T) {
 
 func allCases() []trial {
 	return slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(), serverCases(),
-		cascadeCases(), logCases(), topologyCases(), sharedRedisCases(), sharedMySQLCases(), shardCases(), copyCases(), adviceCases())
+		cascadeCases(), logCases(), topologyCases(), sharedRedisCases(), sharedMySQLCases(), shardCases(), copyCases(), adviceCases(),
+		incidentCases())
 }
 
 func TestAdvice_IsFollowedForEveryReason(t *testing.T) {

@@ -1,0 +1,192 @@
+package lifecycle
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+)
+
+func incidents() []incident {
+	const wrongPassword = "refuses the user name or the password"
+	return []incident{
+		{name: "Redis cannot save", server: "target", says: "cannot save to its disk", quotes: "MISCONF", cause: failSaves, everyDay: true},
+		{name: "Redis cannot save while no row changes", server: "target", says: "cannot save to its disk", quotes: "MISCONF", cause: failSaves, quiet: true},
+		{name: "Redis lacks its replicas", server: "target", says: "min-replicas-to-write", quotes: "NOREPLICAS",
+			cause: inRedis("CONFIG SET min-replicas-to-write 1", "CONFIG SET min-replicas-to-write 0")},
+		{name: "Redis is read-only", server: "target", says: "read-only replica", quotes: "READONLY", cause: func(s *scene) func() {
+			host, port, _ := net.SplitHostPort(harness.FreeAddr(s.t))
+			return inRedis("REPLICAOF "+host+" "+port, "REPLICAOF NO ONE")(s)
+		}},
+		{name: "Redis has got a password", server: "target", says: "needs a password", quotes: "NOAUTH",
+			cause: inRedis("ACL SETUSER default >another", "ACL SETUSER default nopass")},
+		{name: "Redis denies the keys", server: "target", says: "denies the account", quotes: "NOPERM",
+			cause: inRedis("ACL SETUSER default resetkeys ~qg:*", "ACL SETUSER default allkeys")},
+		{name: "Redis has too many connections", server: "target", says: "Redis has too many connections", quotes: "max number of clients",
+			cause: inRedis("CONFIG SET maxclients 1", "CONFIG SET maxclients 1000")},
+		{name: "Redis hangs", server: "target", says: "Redis does not respond", cause: func(s *scene) func() {
+			s.redis.Freeze()
+			return s.redis.Thaw
+		}},
+		{name: "Redis is full", says: "maxmemory", cause: func(s *scene) func() {
+			s.fillRedis("noeviction", 1<<20)
+			s.exec("INSERT INTO @ VALUES (50, 1, 'new', 1)")
+			s.quiesce("target ls", 0, "maxmemory")
+			s.run(s.t, s.withPrograms("quiesce-node check '"+s.cluster.Nodes[0].Config()+"'")).Want(s.t, 0, "maxmemory")
+			return s.makeRoom
+		}},
+
+		{name: "the reading account has another password", server: "source", says: wrongPassword, quotes: "1045", cause: newPassword("quiesce_read")},
+		{name: "the binlog account has another password", server: "source", says: wrongPassword, quotes: "1045", cause: newPassword("quiesce_binlog")},
+		{name: "the outbox account has another password", server: "source", says: wrongPassword, quotes: "1045", cause: newPassword("quiesce_outbox"),
+			way: api.WayTrigger},
+		{name: "SELECT is revoked", server: "source", says: "denies the account a privilege", quotes: "SELECT command denied", everyDay: true,
+			before: func(s *scene) {
+				s.exec("GRANT REFERENCES ON shop.* TO quiesce_read") // so that it can still log in, as the single account of init can
+				alwaysReadRows(s)
+			},
+			cause: inMySQL("REVOKE SELECT ON shop.* FROM quiesce_read", "GRANT SELECT ON shop.* TO quiesce_read")},
+		{name: "replication is revoked", server: "source", says: "may not read the binary log", cause: func(s *scene) func() {
+			s.exec("REVOKE REPLICATION SLAVE ON *.* FROM quiesce_binlog")
+			s.killSessions()
+			return nil
+		}},
+		{name: "MySQL has too many connections", server: "source", says: "raise max_connections", quotes: "1040", quiet: true, cause: useUpConnections},
+		{name: "MySQL hangs", server: "source", says: "MySQL does not", quiet: true, cause: func(s *scene) func() {
+			s.pair.FreezeMySQL()
+			return s.pair.ThawMySQL
+		}},
+
+		{name: "the table is missing", says: "--table NEW", quiet: true, cause: inMySQL("RENAME TABLE @ TO away", "RENAME TABLE away TO @")},
+		{name: "a pause has a reason", says: "do NOT resume", cause: func(s *scene) func() {
+			s.quiesce("outbox pause --target cache --reason 'do NOT resume'", 0)
+			return func() { s.quiesce("outbox resume --target cache", 0, "target cache is resumed") } // so no step has done that
+		}},
+	}
+}
+
+// inRedis returns a cause and its fix, which are one command each.
+func inRedis(cause, fix string) func(*scene) func() {
+	return func(s *scene) func() {
+		send := func(command string) {
+			var words []any
+			for word := range strings.FieldsSeq(command) {
+				words = append(words, word)
+			}
+			s.redis.Do(words...)
+		}
+
+		send(cause)
+		s.redis.Do("CLIENT", "KILL", "TYPE", "normal")
+		return func() { send(fix) }
+	}
+}
+
+// inMySQL returns a cause and its fix, which are one statement each. It logs the rate of logins between them.
+func inMySQL(cause, fix string) func(*scene) func() {
+	return func(s *scene) func() {
+		s.exec(cause)
+		s.killSessions()
+
+		logins := func() float64 {
+			count, _ := strconv.ParseFloat(s.texts("SHOW GLOBAL STATUS LIKE 'Connections'", 1)[0], 64) // the server's own number
+			return count
+		}
+		began, before := time.Now(), logins()
+		return func() {
+			s.t.Logf("%.1f logins a second, with those of the test", (logins()-before)/time.Since(began).Seconds())
+			s.exec(fix)
+		}
+	}
+}
+
+func newPassword(account string) func(*scene) func() {
+	return inMySQL("ALTER USER "+account+" IDENTIFIED BY 'Another-pass-3'", "ALTER USER "+account+" IDENTIFIED BY '"+password+"'")
+}
+
+// killSessions makes the nodes log in again, because open sessions keep their password and their privileges.
+func (s *scene) killSessions() {
+	db := admin(s.t, s.pair)
+	for _, id := range s.texts("SELECT id FROM information_schema.PROCESSLIST WHERE user IN ('quiesce_read', 'quiesce_binlog', 'quiesce_outbox')", 0) {
+		_, _ = db.Exec("KILL " + id) // it may have ended meanwhile
+	}
+}
+
+// failSaves puts a directory in the place of the snapshot, which stops root too.
+func failSaves(s *scene) (fix func()) {
+	snapshot := filepath.Join(s.redis.Dir, "dump.rdb")
+	if err := os.Mkdir(snapshot, 0o700); err != nil {
+		s.t.Fatal(err)
+	}
+	s.redis.Do("CONFIG", "SET", "save", "3600 1")
+	s.redis.Do("BGSAVE")
+	s.eventually("the save to fail", func() bool { return s.redis.Info("persistence", "rdb_last_bgsave_status") == "err" })
+
+	return func() {
+		if err := os.Remove(snapshot); err != nil {
+			s.t.Fatal(err)
+		}
+		s.redis.Do("SAVE")
+	}
+}
+
+func useUpConnections(s *scene) (fix func()) {
+	const lowestLimit = 10 // of MariaDB
+	usual := s.texts("SHOW GLOBAL VARIABLES LIKE 'max_connections'", 1)[0]
+	for range lowestLimit {
+		services.Exec(s.t, services.Open(s.t, s.dsn("app")), "DO 1") // its pool keeps the connection
+	}
+
+	kept := services.Open(s.t, s.pair.MySQLAdminDSN)
+	services.Exec(s.t, kept, "SET GLOBAL max_connections = "+strconv.Itoa(lowestLimit))
+	return func() { services.Exec(s.t, kept, "SET GLOBAL max_connections = "+usual) }
+}
+
+func refusedToken(s *scene) string {
+	s.moveToWorld(newWorld(s.t, s.way, 3))
+	withToken := func(token string) harness.Shell { return s.cluster.Shell().With("QUIESCE_TOKEN=" + token) }
+	outdated := withToken(s.newToken("app"))
+	job := outdated.Start(s.t, "exec quiesce lock run nightly -- sh -c 'echo begun; sleep 600'")
+	outdated.Start(s.t, "exec quiesce run --service web -- sleep 600")
+	job.AwaitOutput(s.t, "begun")
+	s.awaitText("the instances", s.printing("instance ls"), "ready")
+
+	renewed := withToken(s.issued("token renew app"))
+	s.awaitText("why", s.printing("why"), "previous secret of the access token app")
+	s.quiesce("token renew app --finish", 0, "warning: a client used the previous secret")
+
+	s.awaitText("why", s.printing("why"), "outdated secret of the access token app")
+	s.awaitText("why web", s.printing("why web"), "refusing an access token")
+	s.quiesce("status --check", 0, "outdated secret")
+	job.AwaitOutput(s.t, "the cluster refuses the access token")
+	s.cluster.Leader().AwaitOutput("outdated access token", time.Minute)
+
+	if out := renewed.Run(s.t, "quiesce why").Want(s.t, 0, "outdated access token"); strings.Contains(out, "token app") {
+		s.t.Errorf("only an administrator may see the names of tokens:\n%s", out)
+	}
+	renewed.Must(s.t, "quiesce lock run nightly --wait 2m -- true")
+	return reported
+}
+
+func ageOutlivesLeader(s *scene) string {
+	s.moveToWorld(newWorld(s.t, s.way, 3))
+	s.addQuietCaches("@")
+	fix := newPassword("quiesce_binlog")(s)
+	const late = 20
+	s.eventually("the age to grow", func() bool { return s.ageSeconds() > late })
+
+	s.quiesce("node lead "+s.cluster.Follower().ID, 0)
+	if age := s.ageSeconds(); age < late {
+		s.t.Errorf("the new leader reports an age of %.1f s, want at least %d", age, late)
+	}
+
+	fix()
+	s.eventually("the age to fall", func() bool { return s.ageSeconds() < late })
+	return reported
+}
