@@ -177,7 +177,7 @@ func TestRecipes_RestartAServiceWithinItsBudget(t *testing.T) {
 		if after.Grants-before.Grants != fleetSize || after.OverBudget+after.Forced+after.Lost > 0 {
 			t.Errorf("%+v", after)
 		}
-		for _, want := range []string{"at worst", "observing of orders", "checks passed"} {
+		for _, want := range []string{"at worst", "observing the canary of orders", "checks passed"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("no %q in\n%s", want, text)
 			}

@@ -136,7 +136,7 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 		"!<b>product", "!checked", "!a lamp")
 	v.sees(v.open("plan?source=main&table=products&template=", ""), 200, "choose at least one template", `!name="shown"`)
 	settings := url.Values{"source": {"main"}, "table": {"products"}, "template": {"<b>product:{id}", ""}}.Encode()
-	form := v.confirmation(settings, "no key is removed now", "Adopt the cache", "quiesce cache adopt products", "!Keys expire")
+	form := v.confirmation(settings, "no key is invalidated now", "Adopt the cache", "quiesce cache adopt products", "!Keys expire")
 	v.sees(v.open("plan", form), 200, "The cache was added.")
 	v.await("caches", "settled as of")
 

@@ -73,7 +73,7 @@ func TestHangup_ClusterGainsAndChangesItsServersWithoutARestart(t *testing.T) {
 	q.must(t, 0, "--timeout", "1m", "cache", "add", "items", "--columns", "id,n", "--mysql", place.MySQLDSN)
 	follows(first, 1)
 
-	hangUp(c, map[string]string{"targets": "{cache: {adr: x}}"}, "targets.cache.adr: is no setting; did you mean addr?")
+	hangUp(c, map[string]string{"targets": "{cache: {adr: x}}"}, "targets.cache.adr: unknown setting; did you mean addr?")
 	follows(first, 2)
 	c.Shell().Run(t, "quiesce why").Want(t, 0, "could not reload its configuration", "did you mean addr?")
 

@@ -90,7 +90,7 @@ func (f deadFilter) fits(d fsm.DeadLetter) bool {
 func (s *Server) deadWanted(ctx context.Context, f api.DeadFilter) (deadFilter, error) {
 	switch {
 	case !f.All && f.Mapping == "" && f.Failure == "":
-		return deadFilter{}, invalid("body.filter", "is empty: set mapping, failure or all")
+		return deadFilter{}, invalid("body.filter", "is empty: set mapping, failure or all (on the command line, --mapping, --failure or --all)")
 	case f.All && (f.Mapping != "" || f.Failure != "" || len(f.PK) > 0):
 		return deadFilter{}, invalid("body.filter.all", "cannot be combined with mapping, failure or pk")
 	case len(f.PK) > 0 && f.Mapping == "":

@@ -524,7 +524,7 @@ If there are more differences than the cap, the reconciliation waits for approva
 		"Repaired keys stay repaired.",
 		api.CodeReconciliationNotFound, api.CodeReconciliationEnded),
 	api.OpApproveReconciliation: doc("Let a reconciliation repair more than its cap, or decide on keys without a row",
-		"Read its differences first. An approval deletes the keys without a row, and keep answers that they are no cache.",
+		"Read its differences first. An approval deletes the keys without a row, and keep answers that they are not cached rows.",
 		api.CodeReconciliationNotFound, api.CodeReconciliationEnded, api.CodeNoApprovalNeeded,
 		api.CodeReconciliationRunning),
 	"reconciliations.get": doc("Read one reconciliation",

@@ -63,6 +63,11 @@ func (s *Server) explained(c fsm.Command, r fsm.Result) fsm.Result {
 		return r
 	}
 
+	if detail := s.clearerDetail(c, r.Code); detail != "" {
+		r.Detail = detail
+		return r
+	}
+
 	pause, is := c.(fsm.PauseInstance)
 	if !is || r.Code != fsm.CodeBudgetExhausted {
 		return r

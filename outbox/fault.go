@@ -61,7 +61,7 @@ type fault struct {
 }
 
 var (
-	faultWrongType    = fault{blame: blameRow, class: ClassWrongType, permanent: true, detail: "the key holds a value of another type"}
+	faultWrongType    = fault{blame: blameRow, class: ClassWrongType, permanent: true, detail: "the key has another type in Redis than this cache uses"}
 	faultTooLate      = fault{blame: blameRow, class: ClassTooLate, detail: "the row could not be read and written within the target's deadline"}
 	faultForeignGuard = fault{blame: blameNobody, class: ClassFenced,
 		detail: "the key's guard may be that of another cluster, so the key is written when the guard has expired"}
@@ -74,29 +74,29 @@ var (
 		sentinel error
 		fault    fault
 	}{
-		{rediscache.ErrUnreachable, fault{class: ClassTargetDown, detail: "the target did not answer"}},
-		{context.DeadlineExceeded, fault{class: ClassTargetDown, detail: "the target did not answer in time"}},
-		{rediscache.ErrNotPrimary, fault{class: ClassTargetNotPrimary, detail: "the target is not the primary"}},
-		{rediscache.ErrSnooze, fault{class: ClassTargetBusy, detail: "the target cannot serve now"}},
-		{rediscache.ErrOutOfMemory, fault{class: ClassTargetFull, detail: "the target is out of memory"}},
-		{rediscache.ErrDenied, fault{class: ClassTargetDenied, detail: "the target refuses this node's account"}},
-		{rediscache.ErrUnconfirmed, fault{class: ClassTargetUnconfirmed, detail: "too few of the target's servers confirmed the write"}},
+		{rediscache.ErrUnreachable, fault{class: ClassTargetDown, detail: "Redis did not respond"}},
+		{context.DeadlineExceeded, fault{class: ClassTargetDown, detail: "Redis did not respond in time"}},
+		{rediscache.ErrNotPrimary, fault{class: ClassTargetNotPrimary, detail: "Redis is a read-only replica, or not the primary of the key"}},
+		{rediscache.ErrSnooze, fault{class: ClassTargetBusy, detail: "Redis refuses writes for now; quiesce why shows its error"}},
+		{rediscache.ErrOutOfMemory, fault{class: ClassTargetFull, detail: "Redis is out of memory"}},
+		{rediscache.ErrDenied, fault{class: ClassTargetDenied, detail: "Redis denies this node's account access"}},
+		{rediscache.ErrUnconfirmed, fault{class: ClassTargetUnconfirmed, detail: "too few Redis servers confirmed the write"}},
 		{rediscache.ErrConfig, fault{class: ClassTargetConfig, detail: "the target cannot do what its configuration asks for"}},
-		{nil, fault{class: ClassTargetUnexpected, detail: "the target gave an answer that has no class", suspect: true}},
+		{nil, fault{class: ClassTargetUnexpected, detail: "unexpected Redis error; quiesce why shows it while it lasts", suspect: true}},
 	}
 	sourceFaults = []struct {
 		sentinel error
 		fault    fault
 	}{
 		{mysql.ErrLocked, fault{class: ClassSourceLocked, detail: "another session holds a lock on the table"}},
-		{mysql.ErrTooSlow, fault{class: ClassSourceDown, detail: "the source needed too long to read the row"}},
-		{mysql.ErrUnreachable, fault{class: ClassSourceDown, detail: "the source did not answer"}},
-		{context.DeadlineExceeded, fault{class: ClassSourceDown, detail: "the source did not answer in time"}},
+		{mysql.ErrTooSlow, fault{class: ClassSourceDown, detail: "MySQL took too long to read the row"}},
+		{mysql.ErrUnreachable, fault{class: ClassSourceDown, detail: "MySQL did not respond"}},
+		{context.DeadlineExceeded, fault{class: ClassSourceDown, detail: "MySQL did not respond in time"}},
 		{mysql.ErrNotPrimary, fault{class: ClassSourceNotPrimary, detail: "the source is read-only"}},
-		{mysql.ErrDenied, fault{class: ClassSourceDenied, detail: "the source refuses this node's account"}},
-		{mysql.ErrTableChanged, fault{class: ClassTableChanged, detail: "the table is not what the mapping was made for"}},
-		{shard.ErrMisfit, fault{class: ClassTableChanged, detail: "the table is not what the mapping was made for"}},
-		{nil, fault{class: ClassSourceUnexpected, detail: "the source gave an answer that has no class", suspect: true}},
+		{mysql.ErrDenied, fault{class: ClassSourceDenied, detail: "MySQL denies this node's account access"}},
+		{mysql.ErrTableChanged, fault{class: ClassTableChanged, detail: "the table no longer matches the mapping"}},
+		{shard.ErrMisfit, fault{class: ClassTableChanged, detail: "the table no longer matches the mapping"}},
+		{nil, fault{class: ClassSourceUnexpected, detail: "unexpected MySQL error; quiesce why shows it while it lasts", suspect: true}},
 	}
 )
 

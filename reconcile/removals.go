@@ -45,7 +45,7 @@ func (p *reconciliation) paceRemovals(ctx context.Context, n int) error {
 	}
 
 	if p.removedAt.IsZero() {
-		p.logger.Warn("keys of a cache may be stale, so those that cannot be shown to be right are removed gradually",
+		p.logger.Warn("keys of a cache may be stale, so all that cannot be verified are invalidated gradually",
 			"cause", p.logged.Cause, "rows_per_second", perSecond, "to_stop", fmt.Sprint("quiesce reconciliation pause ", p.logged.ID))
 	}
 

@@ -362,7 +362,7 @@ func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.C
 	c.pausedUntil = time.Now().Add(min(spotRest, spotRefresh<<min(c.failures-1, 8)))
 	why := fmt.Sprintf("the servers could not be read (%s)", code)
 	if c.noteHindrance(why) {
-		s.task.Logger.Info("a spot check could not look; retrying", "mapping", c.record.Name, "error", err)
+		s.task.Logger.Info("a spot check failed; retrying", "mapping", c.record.Name, "error", err)
 	}
 
 	if code == "target_unreachable" { // so that the other caches of this target do not each wait for a timeout

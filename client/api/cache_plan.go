@@ -53,7 +53,7 @@ type CacheRequest struct {
 	IgnoreChanges   []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns invalidates no key. One empty name means none"`
 	LiteralPrefixes bool     `json:"literal_prefixes,omitempty" doc:"Accept a prefix that looks like a template or a pattern. Unlike force, it still refuses one that covers more than a cache"`
 
-	Keep               []string `json:"keep,omitempty" doc:"In mode invalidate: keys without a row that are no cache, where a star stands for any text. They are added to those that the cache has. An empty pattern drops those first"`
+	Keep               []string `json:"keep,omitempty" doc:"In mode invalidate: keys without a row that are not cached rows, where a star stands for any text. They are added to those that the cache has. An empty pattern drops those first"`
 	InvalidateExisting bool     `json:"invalidate_existing,omitempty" doc:"With adopt: when the cache gets a template, invalidate the keys of all rows once, unless a comparison shows them to be correct"`
 }
 

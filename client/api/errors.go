@@ -183,7 +183,7 @@ var Meanings = map[Code]Meaning{
 	CodeUnsafe:                 {http.StatusConflict, "The change would put the cluster at risk"},
 	CodeOlderVersion:           {http.StatusConflict, "A node runs a version that does not know this operation"},
 	CodeChangeRunning:          {http.StatusConflict, "Another change of the membership is under way"},
-	CodeTransferFailed:         {http.StatusConflict, "The leadership stayed where it was"},
+	CodeTransferFailed:         {http.StatusConflict, "The leadership transfer failed"},
 	CodeTokenNotFound:          {http.StatusNotFound, "There is no such access token"},
 	CodeTokenExists:            {http.StatusConflict, "There is an access token with this name"},
 	CodeTokenRenewed:           {http.StatusConflict, "The access token has two secrets already"},

@@ -35,7 +35,7 @@ type MappingSpec struct {
 
 	MayBeAbsent   []string `json:"may_be_absent,omitempty" doc:"The templates of which Redis need not have any key for the cache to be in step"`
 	IgnoreChanges []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns invalidates no key"`
-	Keep          []string `json:"keep,omitempty" doc:"In mode invalidate: keys without a row that are no cache, and that no repair deletes. A star stands for any text"`
+	Keep          []string `json:"keep,omitempty" doc:"In mode invalidate: keys without a row that are not cached rows, and that no repair deletes. A star stands for any text"`
 	Prefixes      []string `json:"prefixes,omitempty" doc:"In mode invalidate: all keys that begin with one of these texts are removed at each change. A new one must be added by a PUT of the cache"`
 
 	Sharded    bool     `json:"sharded,omitempty" doc:"The rows are in all tables that match database and table, in which {n} stands for digits, and a star for any text. It is set for such a pattern, and for several sources"`

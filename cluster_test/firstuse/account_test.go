@@ -77,7 +77,7 @@ func TestInit_ItsAccountIsNotHiddenByAnonymousOnes(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
-	const hidden = "an anonymous account may hide it"
+	const hidden = "no anonymous account takes precedence"
 	local := []string{"localhost", "127.0.0.1"}
 	u.exec("CREATE USER ''@'localhost', ''@'127.0.0.1', ''@'db.example'")
 	command := `quiesce-node init made --yes --mysql "$M" --redis "$R" --port ` + freePort(t)

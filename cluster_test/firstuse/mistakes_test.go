@@ -92,8 +92,8 @@ func TestMistakes_InTheConfigurationAreNamedByEveryCommand(t *testing.T) {
 		{"quiesce why cluster", 0, "n1 cannot reach the source password"},
 		{add("port", "cache"), 69, "n1.yaml tries the settings of node n1"},
 		{"quiesce why orders", 1, "for a cache, run quiesce why cache/orders"},
-		{`quiesce-node check "$CONFIG"`, 1, "in sources.password.dsn; correct them, or let the account log in from this host, " +
-			"where an anonymous account may hide it (user app at " + u.addr},
+		{`quiesce-node check "$CONFIG"`, 1, "in sources.password.dsn; correct them there, or in the password file that it names. " +
+			"If they are correct, check that the account may log in from this host, and that no anonymous account takes precedence (user app at " + u.addr},
 		{"QUIESCE_TOKEN= quiesce cache status", 67, "the cluster asks for an access token"},
 	})
 	plan := func(source, target, table string) string {

@@ -108,7 +108,7 @@ func TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes(t *testing.T) {
 	w.want("quiesce cache add products --target cache --key ':1:product:{id}'", 1, "quiesce cache adopt products")
 	w.want(survey+" --key ':1:product:{id}:*'", 64, "no wildcards", "{en|de|fr}")
 
-	w.want(survey+" --key ':1:product:slug:{slug}' --key ':1:product:{id}' --key ':1:product:{id}:{de|en}'", 0, "no key is removed now")
+	w.want(survey+" --key ':1:product:slug:{slug}' --key ':1:product:{id}' --key ':1:product:{id}:{de|en}'", 0, "no key is invalidated now")
 	w.await("quiesce cache status products --check", 0, "SETTLED AS OF", "!0 different")
 	w.want(survey+" --key ':1:category:{category_id}:products' --key ':1:products:all'", 0, "!former keys", "!to none",
 		"it gets the templates :1:category:{category_id}:products, :1:products:all")
@@ -245,7 +245,7 @@ func TestRepeats_WaitForTransactionsAndReplicasAcrossLeaders(t *testing.T) {
 	changed := w.change(1)
 	w.await("quiesce cache status products", 0, "waits for the transaction of connection", "on source main")
 	w.cluster.Leader().Kill()
-	w.await("quiesce cache status products", 0, "unknown", "a reader may still get old rows", "the transaction of connection")
+	w.await("quiesce cache status products", 0, "unknown", "a reader may still cache stale rows", "the transaction of connection")
 	w.want("quiesce cache wait present", 0) // the new leader may deliver the change again, and then removes a key that it has found absent
 	w.set("product:1", pickle(1))
 	w.set("present:1", `{"version":1}`)

@@ -262,7 +262,7 @@ func TestShards_TableOfAnotherKindHoldsNothingBack(t *testing.T) {
 	s.awaitPrice("@:1", 0)
 	s.awaitPrice("@:2", 12)
 	s.awaitPrice("@:3", 0)
-	s.obey(s.awaitWhy("@", "by its name it is no shard"))
+	s.obey(s.awaitWhy("@", "it is not a shard, so leave"))
 	s.await("@")
 }
 

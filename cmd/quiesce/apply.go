@@ -38,8 +38,8 @@ func (c *cli) applyCommand() *cobra.Command {
 	var asked applyAsked
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
-		Short: "Make the caches and services what a file says",
-		Long: `Make the caches and services what a file says. The command checks all entries, shows its plan, and asks before it
+		Short: "Create or update caches and services from a file",
+		Long: `Create or update caches and services from a file. The command checks all entries, shows its plan, and asks before it
 changes anything. If it is interrupted, run it again.
 
     name: shop
@@ -68,7 +68,7 @@ func (c *cli) diffCommand() *cobra.Command {
 	var asked applyAsked
 	cmd := &cobra.Command{
 		Use:     "diff -f FILE",
-		Short:   "Show what apply would change, and exit with 65 if that is anything",
+		Short:   "Show what apply would change, and exit with 65 if there are changes",
 		Example: "  quiesce diff -f shop.yaml --prune",
 		Args:    takes(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.diff(cmd.Context(), asked) },

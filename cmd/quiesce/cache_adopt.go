@@ -216,9 +216,9 @@ func (a *addition) describeAdoption() {
 
 const (
 	yesToPrefixUsage     = "do not ask before a new prefix is adopted"
-	literalPrefixesUsage = "accept a prefix that looks like a template, but still refuse one that covers more than a cache"
+	literalPrefixesUsage = "treat braces and other placeholders in a prefix as plain text"
 	ignoreChangesUsage   = "columns whose changes remove no key, such as a counter, separated by commas"
-	keepUsage            = "keys without a row that are no cache, such as 'user:next_id' or 'user:lock:*'; can be repeated, and '' drops the earlier ones"
+	keepUsage            = "keys without a row that are not cached rows, such as 'user:next_id' or 'user:lock:*'; can be repeated, and '' drops the earlier ones"
 	readerZoneUsage      = "time zone in which your application reads DATETIME columns, such as Asia/Shanghai"
 )
 

@@ -179,7 +179,7 @@ Amazon ElastiCache refuses that command. The last line has the same rules as an 
 func writeMappingCheck(w io.Writer, got api.MappingCheck) {
 	verdict := "it can be declared"
 	if !got.OK {
-		verdict = "it would be refused"
+		verdict = "the check has failed, so this mapping cannot be applied"
 	}
 	fmt.Fprintln(w, verdict)
 	if len(got.Findings) > 0 {

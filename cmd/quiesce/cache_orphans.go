@@ -9,8 +9,8 @@ import (
 func (c *cli) reconcileKeep() *cobra.Command {
 	return &cobra.Command{
 		Use:   "keep ID",
-		Short: "Answer that the keys without a row are no cache, so that they stay",
-		Long: `Answer the repair of an adopted cache that waits for an approval: its keys without a row are no cache, but counters,
+		Short: "Keep the keys without a row that a repair asks to delete",
+		Long: `Use this when the repair of an adopted cache asks to delete keys that are not cached rows, but counters,
 locks or other data. They stay, the repair ends, and barriers pass again. quiesce reconciliation differences ID lists them.
 
 The decision holds for this repair, and for all keys that it has asked about. To protect keys for good, or only some of

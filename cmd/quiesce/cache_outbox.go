@@ -143,13 +143,13 @@ func mappingRemarks(m api.MappingOutbox) string {
 func scopeName(s api.OutboxScope) string {
 	switch {
 	case s.All:
-		return "all"
+		return "the whole outbox"
 	case s.Mapping != "":
 		return "mapping " + s.Mapping
 	case s.Target != "":
 		return "target " + s.Target
 	}
-	return "relay of source " + s.Source
+	return "change capture from source " + s.Source
 }
 
 func because(reason string) string {

@@ -77,7 +77,7 @@ func TestOutbox_ReadsAsAPersonWantsIt(t *testing.T) {
 			NeedsReconciliation: &api.NeedsReconciliation{SinceMs: 2000, Cause: "restarted", Reconciliation: 7}},
 			{Mapping: "a", NeedsReconciliation: &api.NeedsReconciliation{Reconciliation: 8, AwaitsApproval: true}}, {Mapping: "b", NeedsReconciliation: &api.NeedsReconciliation{Behind: 9}}},
 		Breakers: []api.Breaker{{Name: "target:cache", State: "half_open"}}, Relays: []api.Relay{{Source: "shop", State: "paused", Relayed: 12}}})
-	for _, part := range []string{"5 pending, 0 prepared, 3 dead; the oldest waits 1m30s", "relay of source shop", "3 (too_large 1, wrong_type 2)",
+	for _, part := range []string{"5 pending, 0 prepared, 3 dead; the oldest waits 1m30s", "change capture from source shop", "3 (too_large 1, wrong_type 2)",
 		"held up: target_down; needs reconciliation for 2.0s: restarted; reconciliation 7 is under way", "reconciliation 8 awaits approval", "reconciliation 9 must end first", "half open", "paused"} {
 		if !strings.Contains(out.String(), part) {
 			t.Errorf("no %q in\n%s", part, out.String())

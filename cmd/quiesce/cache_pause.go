@@ -22,7 +22,7 @@ func scopeFlags(cmd *cobra.Command, s *api.OutboxScope) {
 	flags.BoolVar(&s.All, "all", false, "all deliveries; this pause is separate from those of mappings, targets and sources")
 	flags.StringVar(&s.Mapping, "mapping", "", "deliveries of this mapping")
 	flags.StringVar(&s.Target, "target", "", "deliveries to this target")
-	flags.StringVar(&s.Source, "source", "", "the reading of this source's binary log and outbox table; changes wait in MySQL")
+	flags.StringVar(&s.Source, "source", "", "change capture from this source; its changes wait in MySQL")
 }
 
 func (c *cli) outboxPause() *cobra.Command {

@@ -93,7 +93,7 @@ func writeRisks(w io.Writer, caches []staleness.Cache) {
 		fmt.Fprintln(w, "\nThe file puts none of the examined keys at risk.")
 	}
 	if mayKeep {
-		fmt.Fprintln(w, "\nIf keys without a row are no cache, list them under keep, where * stands for any text.")
+		fmt.Fprintln(w, "\nIf keys without a row are not cached rows, list them under keep, where * stands for any text.")
 	}
 }
 

@@ -200,13 +200,13 @@ orders/web-0 is draining
 rollout 7 is running, canary of orders, 0 of 2 done
 orders/web-0 is done
 orders/web-1 is draining
-rollout 7 is running, waves of orders, 1 of 2 done
+rollout 7 is running, draining the instances of orders, 1 of 2 done
 orders/web-1 is done
 rollout 7 has succeeded, 2 of 2 done
 `, "20s"},
 		"failed":    {[]any{failed}, exitFailed, "orders/web-0 is done\norders/web-1 has failed: lost in flush\nrollout 7 has failed, 1 of 2 done, 1 failed: web-1 was lost\n", "20s"},
 		"cancelled": {[]any{rolloutIs(9, "cancelled", "", 1, "done", "undone")}, exitUndone, "orders/web-0 is done\norders/web-1 is undone\nrollout 7 is cancelled, 1 of 2 done\n", "20s"},
-		"endless":   {[]any{rolloutIs(9, "paused", "waves", 1)}, exitNotInTime, "rollout 7 is paused, waves of orders, 1 of 2 done\n", "3s"},
+		"endless":   {[]any{rolloutIs(9, "paused", "waves", 1)}, exitNotInTime, "rollout 7 is paused, draining the instances of orders, 1 of 2 done\n", "3s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			pool.Parallel(t)

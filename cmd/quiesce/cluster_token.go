@@ -49,12 +49,12 @@ func (c *cli) tokenCommand() *cobra.Command {
 		c.tokenRenew(), c.tokenRm(), c.tokenTest())
 	g.Long = `Create and revoke access tokens for applications and people.
 
-A permission (RIGHT) is LEVEL:NAME. The levels are, and each holds those before it:
-  read      see, but not rows and statements
+A permission (RIGHT) is LEVEL:NAME. Each level includes the levels listed before it:
+  read      view everything except rows and SQL statements
   use       what an application does: sessions, locks, elections, its own instances, events
   operate   change what others do: budgets, rollouts, drains, forced releases, mappings
   admin     the cluster itself: tokens, nodes, backups; always admin:*
-The name shop covers shop and all below shop/. The name shop* covers all that begins so, and * everything.`
+The name shop covers shop and all below shop/. The name shop* covers every name with that prefix, and * everything.`
 	return g
 }
 

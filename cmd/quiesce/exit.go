@@ -44,7 +44,7 @@ var exitCodes = []struct{ code, meaning string }{
 	{fmt.Sprint(exitDivergent), "diff: apply would change something"},
 	{fmt.Sprint(exitNothing), "cache status --check: there is no cache, or the token may not see any"},
 	{fmt.Sprint(exitNothing), "reconciliation run, watch, once: nothing was compared, as when the cache has none of the keys"},
-	{fmt.Sprint(exitForbidden), "not permitted: the access token is missing, revoked, of another cluster, or has not the right"},
+	{fmt.Sprint(exitForbidden), "not permitted: the access token is missing, revoked, of another cluster, or lacks a permission"},
 	{fmt.Sprint(exitUnavailable), "no node was reached within --timeout; nothing was changed"},
 	{fmt.Sprint(exitUnavailable), "status --check: the cluster has no leader"},
 	{fmt.Sprint(exitUnknown), "the outcome is unknown: the request may have been applied, or it was and the cluster then fell silent"},

@@ -116,6 +116,7 @@ func (c *cli) root() *cobra.Command {
 		c.cleanupCommand(), c.transactionCommand())
 	addSection(root, "Cluster", c.statusCommand(), c.whyCommand(), c.uiCommand(), c.tokenCommand(), c.nodeCommand(), c.upgradeCommand(),
 		c.backupCommand(), c.auditCommand(), c.uninstallCommand(), c.versionCommand())
+	addExamples(root)
 	shortenHelp(root)
 	root.AddCommand(exitCodesTopic())
 	c.completeNames(root)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -42,8 +43,12 @@ func rolloutState(p api.Rollout) string {
 	if p.Stage == "" || p.State != api.RolloutRunning && p.State != api.RolloutPaused {
 		return p.State
 	}
-	return fmt.Sprintf("%s, %s of %s", p.State, p.Stage, stepOf(p).Service)
+	stage := cmp.Or(stageWords[p.Stage], p.Stage+" of")
+	return fmt.Sprintf("%s, %s %s", p.State, stage, stepOf(p).Service)
 }
+
+// stageWords fit both a restart and a shutdown.
+var stageWords = map[string]string{"waves": "draining the instances of", "observing": "observing the canary of"}
 
 // stepOf returns the current step.
 func stepOf(p api.Rollout) api.RolloutStep {

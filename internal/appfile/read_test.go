@@ -35,7 +35,7 @@ func TestRead_NamesTheLineOfEachMistake(t *testing.T) {
 		"":                                   "is empty",
 		"name: My Shop":                      "line 1: name: a name must have",
 		"caches:\n  Orders: {}":              "line 2: caches.Orders: a name must have",
-		"caches:\n  o:\n    colums: [id]":    "line 3: caches.o.colums: is no setting; did you mean columns?",
+		"caches:\n  o:\n    colums: [id]":    "line 3: caches.o.colums: unknown setting; did you mean columns?",
 		"caches:\n  o:\n    ttl: 5ms":        "line 3: caches.o.ttl: must be at least 1s",
 		"caches:\n  o: {adopt: [a], key: b}": "line 2: caches.o.key: cannot stand beside adopt",
 		"caches:\n  o: {mapping: 'key: a', key: b}":                   "line 2: caches.o.mapping: describes the whole cache",

@@ -71,7 +71,7 @@ func (f *File) Reload() {
 	news, err := f.read()
 	switch {
 	case err != nil && news:
-		f.log.Error("the cluster key file is not used as it is now; the keys read before stay in force", "error", err)
+		f.log.Error("the cluster key file is not used, because it is invalid or unreadable; the previous keys stay in use", "error", err)
 	case news:
 		f.log.Info("cluster keys read", "keys", f.Ring().Short())
 	}

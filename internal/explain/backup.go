@@ -14,7 +14,7 @@ func BackupFaults(nodes []api.Node) (causes []api.Why) {
 		case b.Failing:
 			causes = append(causes, api.Why{
 				Text: fmt.Sprintf("The backups of %s fail: %s %s", n.ID, sentence(b.Failure), lastGoodBackup(b)),
-				Next: fmt.Sprintf("Check the folder backup.dir on %s, whose log has the details. It tries again within a minute.", n.ID),
+				Next: fmt.Sprintf("Check the directory backup.dir on %s, whose log has the details. It tries again within a minute.", n.ID),
 			})
 		case b.OverdueMs > 0:
 			causes = append(causes, api.Why{

@@ -33,7 +33,7 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 		w.Children = append(w.Children, api.Why{Text: spotChecks(*x, inStep)})
 	}
 	if c.SettledAgeMs != nil && inStep {
-		text := fmt.Sprintf("No reader can still store an old version of a row that last changed more than %s ago.", roughly(*c.SettledAgeMs))
+		text := fmt.Sprintf("Delayed invalidations are complete up to %s ago.", roughly(*c.SettledAgeMs))
 		w.Children = append(w.Children, api.Why{Text: text})
 	}
 	if c.HeldBy != "" && c.Reason != api.CacheNotSettled {
@@ -197,7 +197,7 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	name := fmt.Sprintf("Reconciliation %d of %s", p.ID, p.Mapping)
 	result := found(p.Counts.Rows, Differences(p))
 	if p.UncheckedKeys > 0 {
-		result = counted(int(p.Counts.Rows), "row") + ", " + counted(int(p.UncheckedKeys), "key") + " assumed to be stale without a comparison"
+		result = counted(int(p.Counts.Rows), "row") + ", " + counted(int(p.UncheckedKeys), "key") + " treated as stale without a comparison"
 	}
 	if p.Filled > 0 {
 		rows, differences := counted(int(p.Counts.Rows), "row"), counted(int(Differences(p)), "difference")

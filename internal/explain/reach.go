@@ -100,7 +100,7 @@ func Disks(nodes []api.Node) (causes []api.Why) {
 		}
 		causes = append(causes, api.Why{
 			Text: fmt.Sprintf("The disk of %s is nearly full: %d of %d MiB are free.", n.ID, n.DiskFreeBytes>>20, n.DiskBytes>>20),
-			Next: "Make room for its data folder. A node stops when it cannot write its log.",
+			Next: "Free space in its data directory. A node stops when it cannot write its log.",
 		})
 	}
 	return causes

@@ -21,7 +21,7 @@ var unusedBelow = [...][]string{
 		"Removing the keys of rows that a cascade has deleted can need an approval.",
 		"A cache whose events are not delivered can fill the outbox and stop the other caches.",
 		"A new leader does not know which wrong keys the spot checks of the former one have found.",
-		"A change of a cache that an application fills is delivered only once, so a slow reader can store an old row.",
+		"A change of a cache that an application fills is delivered only once, so a slow reader can cache a stale value.",
 		"Each change from the binary log goes through the cluster's log and leaves a guard key in Redis, which takes longer.",
 		"A new leader leaves it to the spot checks to notice a restored embedded table, or a move to another Galera node.",
 	},
@@ -29,7 +29,7 @@ var unusedBelow = [...][]string{
 		"The cluster does not remember which file has declared a cache or a service, so apply --prune removes nothing.",
 	},
 	5: {
-		"Several wrong keys in an adopted cache cause the removal of all its keys that cannot be shown to be right.",
+		"Several wrong keys in an adopted cache cause the invalidation of all its keys that cannot be verified.",
 		"Without CLIENT TRACKING, a cache with a prefix counts as behind for as long as its table is written.",
 	},
 	6: {

@@ -73,7 +73,7 @@ func (x cacheCollector) Collect(out chan<- prometheus.Metric) {
 }
 
 var descTargetFindings = prometheus.NewDesc("quiesce_target_findings",
-	"1 while the leader finds that a target lacks what its mappings need: see the log.", []string{"target", "finding"}, nil)
+	"1 while the leader finds that the settings of a Redis target do not suit its caches: see the log.", []string{"target", "finding"}, nil)
 
 // targetCollector exports what the leader finds wrong with the settings of the targets.
 type targetCollector struct{ task *catalog.TargetChecks }

@@ -152,7 +152,7 @@ func (c *certificate) get() (*tls.Certificate, error) {
 	case c.pair == nil:
 		return nil, err
 	default: // the file may be incomplete now; the next connection reads it again
-		c.log.Warn("the certificate of the HTTP port cannot be read again; the former one is shown", "error", err)
+		c.log.Warn("the certificate of the HTTP port cannot be reloaded; the previous one stays in use", "error", err)
 	}
 	return c.pair, nil
 }

@@ -36,7 +36,7 @@ func (c *cleaner) endRemovals(ctx context.Context) (retry bool) {
 		case results[0].Mapping != nil:
 			c.task.Logger.Info("a cache was removed with its keys", "cache", end.Name)
 		default:
-			c.task.Logger.Warn("a cache stays, because the cleanup of its keys did not finish", "cache", end.Name, "cleanup", end.Cleanup)
+			c.task.Logger.Warn("a cache was not removed, because the cleanup of its keys did not finish", "cache", end.Name, "cleanup", end.Cleanup)
 		}
 	}
 	return retry

@@ -185,7 +185,7 @@ func (f *fleet) layoutOf(from string, found []redis.ClusterSlot) (*layout, error
 		}
 	}
 	if len(l.nodes) == 0 {
-		return nil, fmt.Errorf("%w: the cluster has given out no slot", ErrSnooze)
+		return nil, fmt.Errorf("%w: Redis Cluster has no slots assigned", ErrSnooze)
 	}
 	sortNodes(l.nodes)
 	for i, slots := range found {

@@ -155,7 +155,7 @@ func (r *Replica) serve(ctx context.Context) error {
 		log.Info("leadership ended")
 	}()
 	if err := r.startTerm(ctx, l); err != nil {
-		log.Warn("term did not start", "error", err)
+		log.Warn("this node was elected, but could not start its work as the leader", "error", err)
 		return err
 	}
 	log.Info("leading")

@@ -267,9 +267,9 @@ func (d *decoding) fields(n *yaml.Node, at Place, out reflect.Value, isSwitch bo
 		case n.Style&yaml.FlowStyle != 0 && isNull(p.value) && p.value.Value == "": // the key may be a part of a password
 			report(Place{p.key.Line, at.Setting}, "a value with a comma needs quotes, and a colon needs a space after it")
 		case isSwitch:
-			report(at.below(p.key, visible(p.key.Value)), "is no setting and has no effect: %s is on, and takes %s", at.Name(), strings.Join(names, ", "))
+			report(at.below(p.key, visible(p.key.Value)), "unknown setting, which has no effect: %s is on, and takes %s", at.Name(), strings.Join(names, ", "))
 		default:
-			report(at.below(p.key, visible(p.key.Value)), "is no setting; %s", suggestion(p.name, names))
+			report(at.below(p.key, visible(p.key.Value)), "unknown setting; %s", suggestion(p.name, names))
 		}
 	}
 }

@@ -62,8 +62,8 @@ func TestDecode_NamesLineSettingAndFormButNoValue(t *testing.T) {
 		"delay: 30\ncount: s3cret\non: s3cret":             "line 1: delay: must be " + FormDuration + "\nline 2: count: must be " + FormNumber + "\nline 3: on: must be " + FormBool,
 		"delay: 1M":                                        "line 1: delay: must be a duration",
 		"delay: 999999w":                                   "line 1: delay: must be a duration",
-		"{\n\"log_levle\": \"s3cret\"}":                    "line 2: log_levle: is no setting; did you mean log_level?",
-		"list:\n- colour: s3cret":                          "line 2: list[0].colour: is no setting; the settings here are addr, password, tls",
+		"{\n\"log_levle\": \"s3cret\"}":                    "line 2: log_levle: unknown setting; did you mean log_level?",
+		"list:\n- colour: s3cret":                          "line 2: list[0].colour: unknown setting; the settings here are addr, password, tls",
 		"list: [{password: a,s3cret}]":                     "line 1: list[0]: a value with a comma needs quotes",
 		"on: y\nlist:\n- {password: ${env:s3cret}}":        "line 3: password: a value with { needs quotes",
 		"on: y\ncount: 1\ntext: [::1]:7400\nhosts: [a]":    "line 3: text: a value with [ needs quotes",
@@ -101,8 +101,8 @@ func TestDecode_DoubtfulInputIsAFaultOrAWarning(t *testing.T) {
 		"text: &abc":                        "line 1: text: a value that begins with & needs quotes",
 		"text: “abc”":                       "line 1: text: has typographic quotes",
 		"hosts: [a, null]":                  "line 1: hosts[1]: is empty",
-		"list: [{tls: {enabled: false}}]":   "line 1: list[0].tls.enabled: is no setting and has no effect: tls is on, and takes ca",
-		"list: [{tls: {ca_file: /no.pem}}]": "line 1: list[0].tls.ca_file: is no setting",
+		"list: [{tls: {enabled: false}}]":   "line 1: list[0].tls.enabled: unknown setting, which has no effect: tls is on, and takes ca",
+		"list: [{tls: {ca_file: /no.pem}}]": "line 1: list[0].tls.ca_file: unknown setting",
 	} {
 		if _, err := (Reader{Tag: "yaml"}).Decode([]byte(text), new(sample)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v\nwant %s", text, err, want)
@@ -126,7 +126,7 @@ func TestDecode_WorkAndErrorsAreBounded(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		strings.Repeat("text: a\n", 2_000): "line 2: text: is already set in line 1: remove one of the two",
-		unknown.String():                   "line 20: key19: is no setting",
+		unknown.String():                   "line 20: key19: unknown setting",
 		bomb.String():                      "aliases repeat more than",
 	} {
 		_, err := Reader{Tag: "yaml"}.Decode([]byte(text), new(sample))

@@ -178,7 +178,11 @@ func (d *decoding) explainQuotes(lines []string) bool {
 	for i, s := range all {
 		if !d.stopped && syntaxError(only(i)) != "" {
 			word := lines[s.line][s.from:s.to]
-			d.fault(Place{s.line + 1, s.key}, "a value with %c needs quotes", word[strings.IndexAny(word, "!>|*%@`{[")])
+			hint := ""
+			if strings.HasPrefix(word, "[") && strings.HasSuffix(word, "]") {
+				hint = "; in a list, quote each item, as in ['*:lock']"
+			}
+			d.fault(Place{s.line + 1, s.key}, "a value with %c needs quotes%s", word[strings.IndexAny(word, "!>|*%@`{[")], hint)
 		}
 	}
 	return len(d.faults) > 0

@@ -269,7 +269,7 @@ func (f *fanOutWorker) report(err error) {
 	}
 
 	if f.retryAfter == 0 {
-		f.logger.Warn("the children of a changed parent are not delivered; retrying", "mapping", f.name, "error", err)
+		f.logger.Warn("cannot update the rows that refer to a changed parent row; retrying", "mapping", f.name, "error", err)
 	}
 
 	f.retryAfter = min(max(2*f.retryAfter, f.task.config.RetryMin), f.task.config.RetryMax)

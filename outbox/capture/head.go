@@ -104,7 +104,7 @@ func (s *session) note(ctx context.Context, seen observation) error {
 func (s *session) warnOfPurge() {
 	status := s.state.show()
 	if status.nearPurge() && !s.warnedOfPurge {
-		s.logger.Warn("changes may be purged before they are read, which ends in a reconciliation", "reason", status.purgeWarning())
+		s.logger.Warn("MySQL may purge its binary log before it is read; the caches would then need a reconciliation", "reason", status.purgeWarning())
 	}
 	s.warnedOfPurge = status.nearPurge()
 }

@@ -252,7 +252,7 @@ func (r *reader) warnOnce(err error) (fault, remedy string) {
 
 	if r.lastWarning != fault {
 		r.lastWarning = fault
-		r.logger.Warn("the binary log is not read; retrying", "error", err)
+		r.logger.Warn("cannot read the binary log; retrying", "error", err)
 	}
 	return fault, remedy
 }

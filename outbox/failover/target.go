@@ -172,9 +172,9 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 				return false
 			}
 		}
-		log.Warn("the target has lost keys; mappings whose keys are required need reconciliation")
+		log.Warn("Redis has lost keys; its write-through caches need reconciliation")
 	default:
-		log.Warn("the target may have lost writes that are not known any more; its mappings need reconciliation")
+		log.Warn("the target may have lost writes that are too old to replay; its mappings need reconciliation")
 		return w.task.observe(ctx, known, describe(id), lost.why)
 	}
 	return w.task.observe(ctx, known, describe(id), "")

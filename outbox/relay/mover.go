@@ -38,7 +38,7 @@ func newMover(t *Task, name string) *mover {
 	logger := t.Logger.With("source", name)
 	return &mover{task: t, name: name, source: t.Sources[name], state: t.states[name], logger: logger, limit: t.config.RowsMax, poll: t.config.PollMin,
 		valve: overflow.Valve{Log: t.Log, Level: t.Level, Logger: logger, Wait: t.config.StuckAfter},
-		fails: complaint{logger: logger, what: "rows of the outbox table are not relayed"}}
+		fails: complaint{logger: logger, what: "cannot relay the rows of the outbox table"}}
 }
 
 // run relays rows until ctx ends. A nudge ends a wait early, but not after a failure of the server or the log.

@@ -285,7 +285,7 @@ func TestRelay_MissingTablesAreToldOnceUntilTheyAreThere(t *testing.T) {
 	w.makeTables()
 	w.insert(`["1"]`)
 	w.until("the row is relayed", func() bool { return w.rows() == 0 && w.status().State == relay.StateRunning })
-	if n := strings.Count(w.said.String(), "rows of the outbox table are not relayed\""); n > 1 {
+	if n := strings.Count(w.said.String(), "cannot relay the rows of the outbox table\""); n > 1 {
 		t.Errorf("told %d times:\n%s", n, w.said)
 	}
 }

@@ -140,7 +140,7 @@ func (c *TargetChecks) note(name string, found map[string]string) {
 	for _, finding := range []string{findingConfirm, findingEviction, findingKind} {
 		switch was, is := before[finding], found[finding]; {
 		case is != "" && is != was:
-			c.log.Warn("a target lacks what its mappings need", "target", name, "finding", finding, "reason", is)
+			c.log.Warn("the settings of a Redis target do not suit its caches", "target", name, "finding", finding, "reason", is)
 		case is == "" && was != "":
 			c.log.Info("a target has what its mappings need again", "target", name, "finding", finding)
 		}

@@ -38,7 +38,7 @@ func (f *Facts) relapsed() *finding {
 	}
 
 	why := "keys have come back with the same difference in " + text.List(columns) + " after their removal, so Quiesce no longer " +
-		"removes them for it. If your application reads old rows, mend that and run " + f.repairCommand() +
+		"removes them for it. If your application reads stale rows, fix that and run " + f.repairCommand() +
 		". If it computes these values, stop comparing them"
 	if f.Mapping.File != "" {
 		why += ", and add them to exclude in the file " + f.Mapping.File

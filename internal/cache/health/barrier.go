@@ -212,7 +212,7 @@ func silent(reason string, kind fsm.ServerKind, name string, server Server) *fin
 	if server.Silent != "" {
 		return behind(reason, fmt.Sprintf("waiting for %s %s, whose %s", kind, name, server.Silent), "")
 	}
-	found := behind(reason, fmt.Sprintf("waiting for %s %s to answer as a primary", kind, name), fmt.Sprintf("quiesce %s ls", kind))
+	found := behind(reason, fmt.Sprintf("waiting for %s %s to respond", kind, name), fmt.Sprintf("quiesce %s ls", kind))
 	found.routine = true
 	return found
 }

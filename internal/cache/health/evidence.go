@@ -117,7 +117,7 @@ func (f *Facts) unseen() string {
 	}
 
 	if !comparesAll && f.mayHaveOldKeys() {
-		notes = append(notes, "in whatever is not compared, keys from before the adoption may be stale until they expire, "+
+		notes = append(notes, "unverified keys from before the adoption may be stale until they expire, "+
 			"their rows change, or you run "+f.repairCommand())
 	}
 	return strings.Join(notes, "; ")

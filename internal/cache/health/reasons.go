@@ -74,7 +74,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 func (f *Facts) stopped() *finding {
 	claim := f.Claim
 	if claim.Rival == "" {
-		return unknown(api.CacheKeysClaimed, "it comes from the backup of another cluster, and writes nothing before it knows that that one is gone", "")
+		return unknown(api.CacheKeysClaimed, "it comes from the backup of another cluster, and writes nothing until it knows that the original cluster has stopped", "")
 	}
 
 	why := "it has stopped writing, because its keys belong to " + claim.Rival
@@ -129,7 +129,7 @@ func (f *Facts) fileRemark() string {
 	if f.Mapping.File == "" || f.Way.Renamed != "" { // the cluster remembers a renamed column
 		return ""
 	}
-	return ". If the file " + f.Mapping.File + " names what has changed, correct its entry too"
+	return ". Also update your YAML file (name: " + f.Mapping.File + ") if it mentions what has changed"
 }
 
 // addCommand returns the command that declares the cache again as it is.
@@ -318,7 +318,7 @@ func (f *Facts) compared() *finding {
 		wrong := text.Count(running.Divergent()-running.Unchecked.Rows, "wrong key")
 		return different(api.CacheKeysDiffer, "a comparison with the table has found "+wrong+" so far", "")
 	case running.Mode == fsm.ReconciliationInvalidate && running.Unchecked.Rows > 0:
-		return unknown(api.CacheNeedsRepair, "its keys are being removed without a comparison", "")
+		return unknown(api.CacheNeedsRepair, "its keys are being invalidated without a comparison", "")
 	case last.OrphansLeft > 0 && !f.Spec.OwnsPrefix && f.Spec.Mode != mapping.Invalidate:
 		why := fmt.Sprintf("Redis has %s without a row under this cache's key template; %s", text.Count(last.OrphansLeft, "key"), notOwned)
 		return different(api.CacheKeysDiffer, why, f.claimCommand())
@@ -360,13 +360,13 @@ func (f *Facts) unsettled() *finding {
 	case f.Spec.RepeatAfter() == 0:
 		return nil
 	case !f.repeats():
-		const why = "until the upgrade of the nodes is finished, a change is delivered only once, so a slow reader can store an old row"
+		const why = "until the upgrade of the nodes is finished, a change is delivered only once, so a slow reader can cache a stale value"
 		return unknown(api.CacheNotSettled, why, "quiesce upgrade finish")
 	case f.waitedForHorizon() > tempo.Of(mapping.OverdueAfter):
-		return unknown(api.CacheNotSettled, "a reader may still get old rows, and store them, because of "+f.horizonHeldBy(), "")
+		return unknown(api.CacheNotSettled, "a reader may still cache stale rows, because of "+f.horizonHeldBy(), "")
 	case f.Horizon.Blind != "":
-		why := fmt.Sprintf("the account may not see the transactions of %s, so changes are repeated after fixed delays, "+
-			"and a reader in a longer transaction can store an old row; as an administrator of that server, grant it PROCESS", f.Horizon.Blind)
+		why := fmt.Sprintf("the account may not see the transactions of %s, so second invalidations follow fixed delays, "+
+			"and a reader in a longer transaction can cache a stale value; as an administrator of that server, grant it PROCESS", f.Horizon.Blind)
 		return unknown(api.CacheTransactionsUnseen, why, f.Horizon.Grant)
 	}
 	return nil

@@ -206,7 +206,7 @@ func (f *Facts) whyPostponed(need fsm.Need) string {
 
 	why := "the cache has needed many repairs lately"
 	if need.Cause == codeSpotted {
-		why = "its keys are spoiled again after each repair, as if another program wrote them"
+		why = "its keys become stale again after each repair, as if another program wrote them"
 	}
 	if last.Reason != "" {
 		why = "the last reconciliation ended early: " + last.Reason

@@ -54,7 +54,7 @@ func (f *Facts) outOfMemory() *finding {
 	if !f.awaitsMemory() {
 		return nil
 	}
-	const rest = "; those that exist are kept right, and the others are added when you give Redis more memory"
+	const rest = "; existing keys stay in sync, and the others are added when you give Redis more memory"
 	return different(api.CacheTargetFull, whyOutOfMemory+rest, "")
 }
 
@@ -68,7 +68,7 @@ func (f *Facts) memoryNote() string {
 	case f.Room.Evicts && lacksKeys(f.Mapping):
 		return evicts
 	case !f.Spec.Fills() && !f.MayEvict:
-		return "Redis has used 90 % of its maxmemory, so rows without a key get none"
+		return "Redis has used 90 % of its maxmemory, so new rows are not cached"
 	}
 	return ""
 }

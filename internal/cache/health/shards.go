@@ -95,7 +95,7 @@ func (f *Facts) unfitShards() *finding {
 	strangers := slices.DeleteFunc(slices.Clone(f.shards.odd), func(x fsm.Shard) bool { return m.WhyMisfit(x) == "" })
 	switch {
 	case len(strangers) == len(f.shards.unfit):
-		return unknown(api.CacheTableChanged, why+cause+"; by its name it is no shard, so leave it out", f.skipCommand(strangers))
+		return unknown(api.CacheTableChanged, why+cause+"; its name suggests that it is not a shard, so leave it out", f.skipCommand(strangers))
 	case len(f.shards.odd) > len(strangers): // a new plan would accept these
 		return f.unexpectedShard()
 	case example.Shape == "":
@@ -105,7 +105,7 @@ func (f *Facts) unfitShards() *finding {
 			f.refitCommand())
 	}
 
-	why += cause + "; go on with the migration, or change the table back. If it is no shard, run " + f.skipCommand([]fsm.Shard{example})
+	why += cause + "; go on with the migration, or change the table back. If it is not a shard, run " + f.skipCommand([]fsm.Shard{example})
 	return unknown(api.CacheTableChanged, why, "")
 }
 

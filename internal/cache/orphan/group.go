@@ -54,7 +54,7 @@ func (g Group) AtRisk() bool { return g.Class.Fate(MissedChanges) == Delete }
 func (g Group) Outlook(now Occasion) string {
 	switch fate := g.Class.Fate(now); {
 	case fate == Ignore:
-		return g.String() + " will stay, because such a key is no cached row"
+		return g.String() + " will stay, because such a key is protected by keep, or is not a cached row"
 	case fate == Delete:
 		return g.String() + " will be deleted by the next repair"
 	case g.AtRisk():

@@ -72,7 +72,7 @@ func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveT
 	}
 
 	for _, name := range begun {
-		v.Logger.Warn("a cache has used up its share of the outbox; it gets a reconciliation in place of further events", "mapping", name)
+		v.Logger.Warn("a cache has used up its share of the outbox; its further changes are not queued, and a reconciliation will catch up", "mapping", name)
 	}
 	return slices.DeleteFunc(slices.Clone(rows), func(row fsm.RowRef) bool { return stuck[row.Mapping] }), marks
 }

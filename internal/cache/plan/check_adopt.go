@@ -209,10 +209,10 @@ func (d *checking) noteUncompared(t adopt.Template, compared []string) {
 		members = append(members, t.Sample.Others...)
 	}
 	if len(members) > 0 {
-		d.note("values", "these members of %s are not compared: %s", t.Text, text.List(members))
+		d.note("values", "these fields of %s are not compared: %s", t.Text, text.List(members))
 	}
 	if unread := t.Read - t.Sample.Values; unread > 0 && t.Column == nil {
-		d.note("values", "%d of %d examined keys %s hold no present row, and could not be compared", unread, t.Read, t.Text)
+		d.note("values", "%d of %d examined keys %s belong to no existing row, and could not be compared", unread, t.Read, t.Text)
 	}
 }
 
@@ -239,7 +239,7 @@ func (d *checking) noteDifferences(t adopt.Template, compared []string) {
 	differ := "the examined values of " + t.Text + " differ from their rows in "
 	switch fact := differ + text.List(repaired) + ", so such keys are removed"; {
 	case len(always) > 0:
-		d.note("stale", "%s; if your application computes that member, add --exclude %s", fact, text.Shell(strings.Join(always, ",")))
+		d.note("stale", "%s; if your application computes that field, add --exclude %s", fact, text.Shell(strings.Join(always, ",")))
 	case len(repaired) > 0:
 		d.note("stale", "%s", fact)
 	}
@@ -269,14 +269,14 @@ func (d *checking) noteAdoption() {
 	}
 	repair := "quiesce cache repair " + text.Shell(d.name)
 	if d.plan.ChangesShards {
-		d.note("existing", "tables join or leave the cache, so all keys that cannot be shown to be right are removed gradually")
+		d.note("existing", "tables join or leave the cache, so all keys that cannot be verified are invalidated gradually")
 	} else if d.plan.InvalidatesExisting {
 		d.note("existing", "the keys of all rows are invalidated once, gradually, unless a comparison shows that they are correct")
 	} else if d.spec.Opaque() && d.spec.HasValues() {
 		d.advise("existing", "repair", "keys that differ from their rows are removed now, but a stale one that is not compared stays",
 			repair+" removes those gradually")
 	} else if d.spec.Opaque() {
-		d.advise("existing", "repair", "no key is removed now unless its row has just changed, so a stale one stays", repair+" removes all of them gradually")
+		d.advise("existing", "repair", "no key is invalidated now, so a key that is already stale stays stale", repair+" removes all of them gradually")
 	} else {
 		d.note("existing", "the keys that Redis has now are compared with their rows, and only stale ones are removed")
 	}

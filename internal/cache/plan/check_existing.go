@@ -40,7 +40,7 @@ func (d *checking) spareExisting(context.Context) error {
 		Text: fmt.Sprintf("another program seems to use these keys, and may fail if they are overwritten: %s holds %s "+
 			"(%d of %d examined keys have another form)", found.Key, found.Holds, found.Other, found.Read),
 		Next: "Adopt these keys only if your application can rebuild them from MySQL. " +
-			"To keep that cache right without writing to it, run " + adopt.Command(d.spec) + ". " +
+			"To invalidate that cache without writing to it, run " + adopt.Command(d.spec) + ". " +
 			"To cache the table beside it, choose another --key. If nothing reads those keys any more, add --overwrite"}
 }
 

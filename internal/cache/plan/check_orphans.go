@@ -39,7 +39,7 @@ func (d *checking) noteOrphans(ctx context.Context) error {
 		if group.Class == orphan.Unrelated {
 			d.note(topicOrphans, "%s", group.Outlook(occasion))
 		} else {
-			d.advise(topicOrphans, "keep", group.Outlook(occasion), "name keys that are no cache with --keep, or under keep in a file")
+			d.advise(topicOrphans, "keep", group.Outlook(occasion), "name keys that are not cached rows with --keep, or under keep in a file")
 		}
 	}
 	if d.noRows && len(found.Groups) > 0 {
@@ -79,7 +79,7 @@ func (d *draft) doubtKeep() {
 		case !slices.ContainsFunc(d.spec.Templates(), beginsAlike):
 			d.caution("the pattern %s under keep fits no template of the cache, so it has no effect", pattern)
 		case columnInBraces.MatchString(pattern):
-			d.caution("the pattern %s under keep matches only keys with these very braces; for any text in their place, write %s",
+			d.caution("the pattern %s under keep matches the braces literally; for any text in their place, write %s",
 				pattern, columnInBraces.ReplaceAllString(pattern, "*"))
 		case strings.Contains(pattern, ","):
 			d.caution("%s under keep is one pattern with a comma; for several, write --keep %s, or a list in a file",

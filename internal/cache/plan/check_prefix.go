@@ -65,7 +65,7 @@ func (d *checking) doubtPrefix(prefix string) {
 		return
 	}
 	d.plan.Obstacles = append(d.plan.Obstacles, api.CacheObstacle{Code: api.ObstacleInvalid,
-		Text: fmt.Sprintf("the prefix %s has %s, but a prefix is plain text, and no key was found that begins so", prefix, placeholder),
+		Text: fmt.Sprintf("the prefix %s has %s, but a prefix is plain text, and no key begins with it", prefix, placeholder),
 		Next: "End the prefix before " + placeholder + ", or name each prefix. " +
 			"If the keys really have this text, add --literal-prefixes, or literal_prefixes: true in a file"})
 }

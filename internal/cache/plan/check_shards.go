@@ -24,7 +24,7 @@ func (d *checking) noteShards(names []string) {
 	}
 	d.note("shards", "%s now, and new ones are added by themselves: %s", text.Count(uint64(len(names)), "table"), strings.Join(listed, ", "))
 	if d.table.LowerCase && d.spec.Mode != mapping.Invalidate && slices.Contains(d.spec.KeyColumns, mapping.ShardColumn) {
-		d.note("shards", "the server keeps names in lower case, so {shard} is in lower case too, and readers must spell it so")
+		d.note("shards", "the server keeps names in lower case, so {shard} is in lower case too, and readers must use lower case")
 	}
 }
 

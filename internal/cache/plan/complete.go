@@ -32,7 +32,7 @@ func (d *draft) complete() error {
 	case d.invalidateExisting && !d.adopt:
 		return invalid("invalidate_existing is only for an adopted cache")
 	case d.typed && (s.Mode == mapping.Invalidate || s.Encoding == mapping.Raw):
-		return invalid("typed chooses the formats of values, so it goes neither with mode invalidate nor with encoding raw")
+		return invalid("typed chooses the formats of values, so it cannot be combined with mode invalidate or encoding raw")
 	}
 
 	for _, step := range []func() error{d.completeKey, d.completeValues, d.completeJoins, d.completeParents, d.completeIgnored} {
@@ -128,7 +128,7 @@ func (d *draft) completeIgnored() error {
 	case d.spec.Way != mapping.WayBinlog:
 		d.caution("ignore_changes has no effect, because only the binary log shows which columns have changed")
 	default:
-		d.note("ignores", "an update that changes only %s removes no key; if it also sets a column such as updated_at, name that too",
+		d.note("ignores", "an update that changes only %s invalidates no key; if it also sets a column such as updated_at, name that too",
 			strings.Join(ignored, ", "))
 	}
 	return nil
@@ -158,7 +158,7 @@ func (d *draft) completeParents() error {
 		t := tables[len(tables)-len(d.spec.Parents)+i]
 		by := strings.Join(p.Referring(), ", ")
 		if d.spec.Mode != mapping.Invalidate {
-			d.note("parent", "the row of %s that %s refers to, as the member %s", p.Table, by, p.Field())
+			d.note("parent", "the row of %s that %s refers to, as the field %s", p.Table, by, p.Field())
 			continue
 		}
 
@@ -170,14 +170,14 @@ func (d *draft) completeParents() error {
 			named = append(named, c.Name)
 		}
 		if len(named) > 0 {
-			d.note("parent", "keys are also removed when the row of %s that %s refers to changes in %s", p.Table, by, strings.Join(named, ", "))
+			d.note("parent", "keys are also invalidated when the row of %s that %s refers to changes in %s", p.Table, by, strings.Join(named, ", "))
 			continue
 		}
 
-		d.advise("parent", "columns", fmt.Sprintf("keys are also removed when the row of %s that %s refers to changes in any column", p.Table, by),
+		d.advise("parent", "columns", fmt.Sprintf("keys are also invalidated when the row of %s that %s refers to changes in any column", p.Table, by),
 			"--columns "+text.Shell(t.prefix+"COLUMN")+" names those that matter")
 		if slices.ContainsFunc(d.exclude, func(name string) bool { return strings.HasPrefix(name, t.prefix) }) {
-			d.caution("exclude does not make the changes of a column of %s count less; name the other ones under its columns", p.Table)
+			d.caution("changes to excluded columns of %s still invalidate keys; to avoid that, list only the needed columns of that parent", p.Table)
 		}
 	}
 	return nil

@@ -94,8 +94,8 @@ func (d *draft) chooseKey() {
 	switch fold := trials[at].Fold; {
 	case fold == d.spec.Fold:
 	case fold == mapping.FoldBoth:
-		d.note("keys", "the table's collation ignores case, so a text is removed as its row spells it and in lower case; "+
-			"a key with any other spelling, such as a user's, is not")
+		d.note("keys", "the table's collation ignores case, but only the stored and the lower-case spelling of a key are invalidated; "+
+			"a key that is spelled as a user typed it can stay stale")
 	default:
 		d.note("keys", "text in keys is lower case, because the table's collation ignores case")
 	}

@@ -44,8 +44,8 @@ func (d *stating) state(ctx context.Context) (err error) {
 			d.name, d.old.Mode, d.old.TableName(), d.old.Target)
 	}
 	if d.record.File != "" {
-		d.note("warning", "the file with the name %s declares this cache, so its next apply undoes any change "+
-			"but skipped tables and renamed columns; an excluded column can return unless the file excludes it too", d.record.File)
+		d.note("warning", "a YAML file (name: %s) declares this cache, and its next apply undoes this change, so edit the file too. "+
+			"Only skipped tables and renamed columns are remembered", d.record.File)
 	}
 	return nil
 }

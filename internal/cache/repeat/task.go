@@ -184,7 +184,7 @@ func (t *Task) propose(ctx context.Context, due []fsm.Command) {
 		return
 	}
 	if _, err := leader.Propose(ctx, t.log, proposeWithin, due...); err != nil && ctx.Err() == nil {
-		t.logger.Warn("could not repeat the delivery of changes; retrying", "error", err)
+		t.logger.Warn("a delayed second invalidation failed; retrying", "error", err)
 		_ = pause.For(ctx, time.Second) // the caller looks at ctx
 	}
 }

@@ -43,7 +43,7 @@ func TestLoad_WhatStartedBeforeStartsWithAWarning(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		configtest.Good + "---\nlog_level: debug\n":                                        "line 12: a second document",
-		configtest.WithStores(`dsn: "u@tcp(a:1)/b", tls: {enabled: false}`, `addr: "a:1"`): "line 10: sources.main.tls.enabled: is no setting",
+		configtest.WithStores(`dsn: "u@tcp(a:1)/b", tls: {enabled: false}`, `addr: "a:1"`): "line 10: sources.main.tls.enabled: unknown setting",
 		configtest.WithStores(`dsn: "u:${DB_PASSWORD}@tcp(a:1)/b"`, `addr: "a:1"`):         "line 10: sources.main.dsn: a variable in the form of a shell is not replaced: write ${env:NAME}",
 		configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", db: 010`):               "line 11: targets.cache.db: would count as 8",
 	} {
