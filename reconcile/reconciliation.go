@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -30,6 +31,8 @@ type reconciliation struct {
 	deliver  func(context.Context, mapping.Read, []fsm.RowRef, uint64) []fsm.RowRef // nil: all repairs are logged
 	logger   *slog.Logger
 	progress *progress
+
+	incidents *incident.Board // may be nil
 
 	mapping  *mapping.Mapping
 	declared mapping.Spec // of the whole mapping, also if only its readable part is compared
@@ -77,7 +80,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
 			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision),
-			shared: t.shared, removals: t.removals}
+			shared: t.shared, removals: t.removals, incidents: t.Incidents}
 		p.setPace()
 		err := p.work(ctx, t.Parts)
 		if !errors.Is(err, errMoved) || p.pause(ctx, laneJudge, attempt, err) != nil {
@@ -388,8 +391,19 @@ const (
 func (p *reconciliation) retry(ctx context.Context, l lane, f func() error) error {
 	began, unexpected := time.Now(), 0
 	defer p.progress.stalled[l].Store(false)
+	wasDenied := false
 	for attempt := 0; ; attempt++ {
 		err := f()
+
+		// The probes of a server see every failure but a denied table.
+		denied := errors.Is(err, mysql.ErrDenied)
+		if denied {
+			p.noteIncident(err)
+		} else if wasDenied {
+			p.noteIncident(nil)
+		}
+		wasDenied = denied
+
 		if err == nil {
 			p.progress.wait(l, "")
 			return nil
@@ -412,6 +426,13 @@ func (p *reconciliation) retry(ctx context.Context, l lane, f func() error) erro
 		if err := p.pause(ctx, l, attempt, err); err != nil {
 			return err
 		}
+	}
+}
+
+// noteIncident leaves out a mapping with several sources, because the error does not say which of them has failed.
+func (p *reconciliation) noteIncident(err error) {
+	if m, _ := p.mappingRecord(); len(m.AllSources()) == 1 {
+		p.incidents.Note(incident.Attempt{Kind: fsm.ServerSource, Server: m.Source, Activity: incident.ReadingRows, Cache: p.name}, err)
 	}
 }
 

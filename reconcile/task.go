@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -30,6 +31,7 @@ type Parts struct {
 	Targets      map[string]Target
 	Acknowledged Acknowledgements
 	Relays       Relays
+	Incidents    *incident.Board                                        // is told while MySQL denies a reconciliation its rows; may be nil
 	Mappings     *mapping.Cache                                         // shared with other users of compiled mappings; nil: a new one
 	Forms        *forms.Rules                                           // for a cache that another program writes; nil: values are the bytes that Quiesce writes
 	Exact        bool                                                   // without Forms: that also holds for values that readers have stored

@@ -38,7 +38,7 @@ func incidents() []incident {
 			s.fillRedis("noeviction", 1<<20)
 			s.exec("INSERT INTO @ VALUES (50, 1, 'new', 1)")
 			s.quiesce("target ls", 0, "maxmemory")
-			s.run(s.t, s.withPrograms("quiesce-node check '"+s.cluster.Nodes[0].Config()+"'")).Want(s.t, 0, "maxmemory")
+			s.awaitText("check", s.checkNode, "maxmemory")
 			return s.makeRoom
 		}},
 
@@ -47,11 +47,12 @@ func incidents() []incident {
 		{name: "the outbox account has another password", server: "source", says: wrongPassword, quotes: "1045", cause: newPassword("quiesce_outbox"),
 			way: api.WayTrigger},
 		{name: "SELECT is revoked", server: "source", says: "denies the account a privilege", quotes: "SELECT command denied", everyDay: true,
-			before: func(s *scene) {
-				s.exec("GRANT REFERENCES ON shop.* TO quiesce_read") // so that it can still log in, as the single account of init can
-				alwaysReadRows(s)
-			},
-			cause: inMySQL("REVOKE SELECT ON shop.* FROM quiesce_read", "GRANT SELECT ON shop.* TO quiesce_read")},
+			before: alwaysReadRows, cause: revokeSelect},
+		{name: "SELECT is revoked before a repair", server: "source", says: "denies the account a privilege", quotes: "SELECT command denied",
+			quiet: true, cause: func(s *scene) func() {
+				defer s.redis.Do("FLUSHALL")
+				return revokeSelect(s)
+			}},
 		{name: "replication is revoked", server: "source", says: "may not read the binary log", cause: func(s *scene) func() {
 			s.exec("REVOKE REPLICATION SLAVE ON *.* FROM quiesce_binlog")
 			s.killSessions()
@@ -103,6 +104,20 @@ func inMySQL(cause, fix string) func(*scene) func() {
 			s.t.Logf("%.1f logins a second, with those of the test", (logins()-before)/time.Since(began).Seconds())
 			s.exec(fix)
 		}
+	}
+}
+
+// revokeSelect is fixed with the statement that check prints.
+func revokeSelect(s *scene) (fix func()) {
+	const grant = "GRANT SELECT ON `shop`.* TO "
+	s.exec("GRANT REFERENCES ON shop.* TO quiesce_read") // so that it can still log in, as the single account of init can
+	logLogins := inMySQL("REVOKE SELECT ON shop.* FROM quiesce_read", "DO 1")(s)
+
+	_, rest, _ := strings.Cut(s.awaitText("check", s.checkNode, grant), grant)
+	account, _, _ := strings.Cut(rest, "\n")
+	return func() {
+		logLogins()
+		s.obey(api.Cache{Next: grant + account})
 	}
 }
 

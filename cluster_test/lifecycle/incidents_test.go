@@ -164,8 +164,7 @@ func (c incident) checkServerReports(s *scene, notices func() string) {
 		s.t.Errorf("the list calls the server healthy:\n%s", out)
 	}
 
-	check := s.withPrograms("quiesce-node check --config '" + s.cluster.Nodes[0].Config() + "'")
-	s.awaitText("check", func() string { return s.run(s.t, check).Output }, c.says, c.quotes)
+	s.awaitText("check", s.checkNode, c.says, c.quotes)
 	s.awaitText("the webhook", notices, c.says)
 }
 
@@ -190,6 +189,10 @@ func (s *scene) awaitText(what string, report func() string, parts ...string) st
 			s.t.Fatalf("%s lacks one of %q:\n%s\nthe status is %+v", what, parts, text, s.status())
 		}
 	}
+}
+
+func (s *scene) checkNode() string {
+	return s.run(s.t, s.withPrograms("quiesce-node check --config '"+s.cluster.Nodes[0].Config()+"'")).Output
 }
 
 func (s *scene) printing(arguments string) func() string {

@@ -56,7 +56,8 @@ func (c *cli) statusCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&stale, "stale", false, "show what one node knows; this works without a leader")
-	cmd.Flags().BoolVar(&check, "check", false, "exit with 69 if there is no leader, and with 65 if a node is missing or has a warning; quiesce why --check also covers caches and services")
+	cmd.Flags().BoolVar(&check, "check", false,
+		"exit with 69 if there is no leader, and with 65 if a node is missing or has a warning; quiesce why --check also covers caches and services")
 	return cmd
 }
 

@@ -32,7 +32,7 @@ const (
 
 // These activities concern one cache, because an account may lack the privileges for only its table or its keys.
 const (
-	ReadingRows Activity = "reading changed rows"
+	ReadingRows Activity = "reading rows"
 	WritingKeys Activity = "writing keys"
 )
 
@@ -89,7 +89,7 @@ func (b *Board) Note(attempt Attempt, err error) {
 	b.streaks[attempt] = s
 }
 
-// Of returns the incident of a server, or nil. It includes the deliveries of one cache, unless that name is empty.
+// Of returns the incident of a server, or nil. It includes the activities of one cache, unless that name is empty.
 func (b *Board) Of(kind fsm.ServerKind, server, cache string) *api.Incident {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -115,7 +115,7 @@ func (b *Board) describe(attempt Attempt, s streak) *api.Incident {
 		Server:   attempt.Server,
 		Activity: string(attempt.Activity),
 		Cause:    Cause(attempt.Kind, s.err),
-		Next:     nextStep(attempt, s.err),
+		Next:     nextStep(s.err),
 		SinceMs:  uint64(time.Since(s.first).Milliseconds()),
 		Address:  b.Address(attempt.Kind, attempt.Server),
 		Error:    Quote(s.err),

@@ -8,7 +8,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
-	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // Diagnosis is an error for which its task knows the cause and the remedy.
@@ -85,14 +84,9 @@ func Cause(kind fsm.ServerKind, err error) string {
 }
 
 // nextStep returns the command for a failure that has its own, and otherwise "".
-func nextStep(attempt Attempt, err error) string {
+func nextStep(err error) string {
 	if diagnosis, ok := errors.AsType[*Diagnosis](err); ok {
 		return diagnosis.Next
-	}
-
-	lacksPrivilege := address.FailureOf(err) == nil && (errors.Is(err, mysql.ErrDenied) || rediscache.LacksRight(err))
-	if lacksPrivilege && attempt.Cache != "" {
-		return "quiesce mapping grants " + text.Shell(attempt.Cache)
 	}
 	return ""
 }

@@ -93,6 +93,24 @@ func (a account) lacks(wanted ...privilege) (grants []string) {
 	return grants
 }
 
+// MissingSelect returns the GRANT for an account that sees tables of the application, and may read none of them. Otherwise, and if the
+// server does not tell, it returns "".
+func (s *Source) MissingSelect(ctx context.Context) string {
+	const statement = "SELECT MAX(PRIVILEGES LIKE '%select%') AS readable FROM information_schema.COLUMNS " +
+		"WHERE TABLE_SCHEMA = ? AND LEFT(TABLE_NAME, 8) <> 'quiesce_'"
+	var readable string // empty without any table
+	err := s.each(ctx, statement, []any{s.database}, func(cell map[string]string) { readable = cell["readable"] })
+	if err != nil || readable != "0" {
+		return ""
+	}
+
+	has, err := s.account(ctx, "", false)
+	if err != nil {
+		return ""
+	}
+	return strings.Join(has.lacks(privilege{name: "SELECT"}), "; ")
+}
+
 const quoted = "(?:`(?:[^`]|``)*`|'(?:[^']|'')*')"
 
 var (

@@ -281,6 +281,11 @@ func checkSource(ctx context.Context, name string, c config.SourceConfig) (strin
 	if err == nil && id.ReadOnly {
 		err = fmt.Errorf("%s is read-only: name the primary", source.Where())
 	}
+	if err == nil {
+		if grant := source.MissingSelect(ctx); grant != "" {
+			err = doubt{fmt.Errorf("the account may read no table of %s; as an administrator of MySQL, run: %s", source.Where(), grant)}
+		}
+	}
 	return fmt.Sprintf("logged in to %s %s at %s", id.Flavour, id.Version, source.Where()), err
 }
 

@@ -187,6 +187,7 @@ func (w *wiring) openReconciler() (err error) {
 		Mappings:        w.compiled,
 		Tables:          w.tableChecks.Look,
 		Logger:          w.logger,
+		Incidents:       w.incidents,
 		RenewsExpiry:    true,
 		DeliverRead:     w.delivery.DeliverRead,
 		OfOthers:        w.claims.OfOthers,

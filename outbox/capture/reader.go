@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 )
 
@@ -232,7 +233,10 @@ func (r *reader) noteIncident(err error) {
 	if unfit, ok := errors.AsType[*binlog.UnfitError](err); ok {
 		err = &incident.Diagnosis{Cause: unfit.Why, Next: unfit.Mend}
 	}
-	if errors.Is(err, errNotLogged) || errors.Is(err, binlog.ErrLost) {
+
+	// The probes of the source report an outage. If they see none, the reader's own fault says more than this class does.
+	unanswered := errors.Is(err, mysql.ErrUnreachable) && mysql.ErrorNumber(err) == 0
+	if unanswered || errors.Is(err, errNotLogged) || errors.Is(err, binlog.ErrLost) {
 		err = nil
 	}
 	r.task.Incidents.Note(incident.Attempt{Kind: fsm.ServerSource, Server: r.name, Activity: incident.ReadingBinlog}, err)

@@ -14,15 +14,15 @@ func (t *Task) observeIncidents(f *Facts) {
 		return
 	}
 
-	// A failed delivery says nothing once no change waits, and no further attempt would clear it.
-	m, delivering := f.Mapping, ""
-	if f.State.Pending(m.Name) > 0 {
-		delivering = m.Name
+	// A failure of the cache's own work says nothing once none is left, and no further attempt would clear it.
+	m, busy := f.Mapping, ""
+	if f.State.Pending(m.Name) > 0 || f.Unfinished.ID != 0 {
+		busy = m.Name
 	}
 
-	f.TargetIncident = t.Incident(fsm.ServerTarget, m.Target, delivering)
+	f.TargetIncident = t.Incident(fsm.ServerTarget, m.Target, busy)
 	for _, source := range m.AllSources() {
-		f.SourceIncident = cmp.Or(f.SourceIncident, t.Incident(fsm.ServerSource, source, delivering))
+		f.SourceIncident = cmp.Or(f.SourceIncident, t.Incident(fsm.ServerSource, source, busy))
 	}
 }
 
