@@ -49,12 +49,12 @@ func (c *cli) tokenCommand() *cobra.Command {
 		c.tokenRenew(), c.tokenRm(), c.tokenTest())
 	g.Long = `Create and revoke access tokens for applications and people.
 
-A permission (RIGHT) is LEVEL:NAME. The levels are, and each holds those before it:
-  read      see, but not rows and statements
+A permission (RIGHT) is LEVEL:NAME. Each level includes the levels listed before it:
+  read      view everything except rows and SQL statements
   use       what an application does: sessions, locks, elections, its own instances, events
   operate   change what others do: budgets, rollouts, drains, forced releases, mappings
   admin     the cluster itself: tokens, nodes, backups; always admin:*
-The name shop covers shop and all below shop/. The name shop* covers all that begins so, and * everything.`
+The name shop covers shop and all below shop/. The name shop* covers every name with that prefix, and * everything.`
 	return g
 }
 
@@ -290,6 +290,7 @@ func (c *cli) tokenRenew() *cobra.Command {
 				if err := c.post(cmd.Context(), tokenPath(args[0])+"/end-secret", nil, nil); err != nil {
 					return err
 				}
+				c.warnOfPreviousSecret(cmd.Context(), args[0])
 				return c.done("only the newest secret of token %s works now", args[0])
 			}
 			t, hash, err := c.drawSecret(pinless)
@@ -309,6 +310,20 @@ func (c *cli) tokenRenew() *cobra.Command {
 	addPinless(cmd, &pinless)
 	cmd.MarkFlagsMutuallyExclusive("finish", pinlessFlag)
 	return cmd
+}
+
+// warnOfPreviousSecret only warns, because a leaked secret must be revoked even while it is in use.
+func (c *cli) warnOfPreviousSecret(ctx context.Context, name string) {
+	var cluster api.Cluster
+	if err := c.call(ctx, http.MethodGet, "/v1/cluster", nil, &cluster); err != nil {
+		return // the renewal is finished all the same
+	}
+
+	for _, t := range cluster.OutdatedTokens {
+		if t.Name == name {
+			c.say(fmt.Sprintf("warning: a client used the previous secret %s ago. Without the new one, it loses its locks and instances", span(t.AgeMs)))
+		}
+	}
 }
 
 func (c *cli) tokenRm() *cobra.Command {

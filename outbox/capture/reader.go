@@ -13,8 +13,10 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/cache/overflow"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 )
 
@@ -211,6 +213,7 @@ func (r *reader) keyColumns(m fsm.Mapping) []mapping.Column {
 // fail notes why a session has ended, and waits before the next one.
 func (r *reader) fail(ctx context.Context, err error) {
 	fault, remedy := r.warnOnce(err)
+	r.noteIncident(err)
 	r.verifiedAt = time.Time{}
 
 	if errors.Is(err, binlog.ErrLost) {
@@ -223,6 +226,20 @@ func (r *reader) fail(ctx context.Context, err error) {
 	r.state.set(StateFailing, fault, remedy)
 	r.retryDelay = min(max(2*r.retryDelay, r.task.config.RetryMin), r.task.config.RetryMax)
 	_ = pause.For(ctx, r.retryDelay) // run looks at ctx
+}
+
+// noteIncident reports how a session has ended, or with nil that one works. A failure that is not the server's counts as a success.
+func (r *reader) noteIncident(err error) {
+	if unfit, ok := errors.AsType[*binlog.UnfitError](err); ok {
+		err = &incident.Diagnosis{Cause: unfit.Why, Next: unfit.Mend}
+	}
+
+	// The probes of the source report an outage. If they see none, the reader's own fault says more than this class does.
+	unanswered := errors.Is(err, mysql.ErrUnreachable) && mysql.ErrorNumber(err) == 0
+	if unanswered || errors.Is(err, errNotLogged) || errors.Is(err, binlog.ErrLost) {
+		err = nil
+	}
+	r.task.Incidents.Note(incident.Attempt{Kind: fsm.ServerSource, Server: r.name, Activity: incident.ReadingBinlog}, err)
 }
 
 // warnOnce logs a failure, unless it is the one before. It returns its text for users.
@@ -239,7 +256,7 @@ func (r *reader) warnOnce(err error) (fault, remedy string) {
 
 	if r.lastWarning != fault {
 		r.lastWarning = fault
-		r.logger.Warn("the binary log is not read; retrying", "error", err)
+		r.logger.Warn("cannot read the binary log; retrying", "error", err)
 	}
 	return fault, remedy
 }
@@ -248,6 +265,7 @@ func (r *reader) warnOnce(err error) (fault, remedy string) {
 func (r *reader) noteRunning() {
 	if r.lastWarning != "" {
 		r.logger.Info("the binary log is read again")
+		r.noteIncident(nil)
 	}
 	r.lastWarning = ""
 	r.retryDelay = 0

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -74,6 +75,7 @@ func (w *targetWatch) look(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
 	defer cancel()
 	id, err := w.target.Identity(call)
+	w.noteIncident(call, id, err)
 	if err != nil || id.Life == "" || id.Role != rediscache.RolePrimary || id.Loading || !used && markerRecord.Identity == "" {
 		return
 	}
@@ -124,6 +126,18 @@ func (w *targetWatch) look(ctx context.Context) {
 	w.task.saw(fsm.ServerTarget, w.name, sighting)
 }
 
+// noteIncident reports the result of asking for the identity. A server can respond and still refuse writes, so it tries one if the
+// identity gives a reason. A healthy server gets no further command.
+func (w *targetWatch) noteIncident(ctx context.Context, id rediscache.Identity, err error) {
+	if err == nil && id.MayRefuseWrites() && w.task.CheckWrites != nil {
+		err = w.task.CheckWrites(ctx, w.name)
+	}
+	if err == nil && id.Role != rediscache.RolePrimary { // a replica may be writable
+		err = rediscache.ErrNotPrimary
+	}
+	w.task.Incidents.Note(incident.Attempt{Kind: fsm.ServerTarget, Server: w.name, Activity: incident.Probing}, err)
+}
+
 // onEachPrimary returns the shell command that sends a command to each primary of a target.
 func onEachPrimary(id rediscache.Identity, words []string) string {
 	var commands []string
@@ -158,9 +172,9 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 				return false
 			}
 		}
-		log.Warn("the target has lost keys; mappings whose keys are required need reconciliation")
+		log.Warn("Redis has lost keys; its write-through caches need reconciliation")
 	default:
-		log.Warn("the target may have lost writes that are not known any more; its mappings need reconciliation")
+		log.Warn("the target may have lost writes that are too old to replay; its mappings need reconciliation")
 		return w.task.observe(ctx, known, describe(id), lost.why)
 	}
 	return w.task.observe(ctx, known, describe(id), "")

@@ -212,7 +212,7 @@ func silent(reason string, kind fsm.ServerKind, name string, server Server) *fin
 	if server.Silent != "" {
 		return behind(reason, fmt.Sprintf("waiting for %s %s, whose %s", kind, name, server.Silent), "")
 	}
-	found := behind(reason, fmt.Sprintf("waiting for %s %s to answer as a primary", kind, name), fmt.Sprintf("quiesce %s ls", kind))
+	found := behind(reason, fmt.Sprintf("waiting for %s %s to respond", kind, name), fmt.Sprintf("quiesce %s ls", kind))
 	found.routine = true
 	return found
 }
@@ -234,15 +234,17 @@ func (t *Task) undelivered(f *Facts, b *barrier) (found *finding) {
 		case blocked == blockedByLock:
 			found.why += "; another MySQL session holds a lock on the table"
 		case e.Failure != "":
-			found.why += "; the last attempt failed with " + e.Failure
+			found.why += "; the last attempt failed: " + failureText(e)
 			found.next = "quiesce outbox ls --mapping " + name
-			if f.Mapping.Sharded() {
-				found.why += " (" + e.Detail + ")"
-			}
 		}
 		return false
 	})
 	return found
+}
+
+// failureText describes the last failure of an event. It leaves out the detail of a row's own failure, which may name its key.
+func failureText(e fsm.Event) string {
+	return cmp.Or(deadCauses[e.Failure], e.Detail, e.Failure)
 }
 
 // deliveredSoon reports whether a pending event is neither put off nor failing. The event of a row that changes all the time keeps
