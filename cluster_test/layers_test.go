@@ -64,6 +64,7 @@ var house = map[string]room{
 	"internal/text":    {silent: true},
 	"internal/explain": {silent: true, own: []string{"client/api", "internal/text"}},
 	"internal/secret":  {silent: true},
+	"internal/feature": {silent: true},
 	"internal/access":  {silent: true},
 	"internal/legacy":  {silent: true, own: []string{"client/api"}},
 	"api":              {own: []string{"client/api", "internal/legacy"}},
@@ -286,6 +287,7 @@ func misplaced(p listed) []string {
 		own, isOwn := strings.CutPrefix(path, module)
 		standard := !strings.Contains(strings.Split(path, "/")[0], ".")
 		switch {
+		case own == "internal/feature" && !strings.HasPrefix(name, "client"): // it has only constants
 		case isOwn && !slices.Contains(may.own, own):
 			wrong = append(wrong, fmt.Sprintf("%s imports %s, which is not below it", name, own))
 		case standard && may.silent && within(path, doesIO) && !slices.Contains(exempt[name], path):

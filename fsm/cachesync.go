@@ -165,15 +165,12 @@ type PutMapping struct {
 
 	Sources []string `cbor:"11,keyasint,omitempty" json:",omitempty"` // see Mapping
 
-	Zoned bool `cbor:"12,keyasint,omitempty" json:",omitempty"` // it has a zone, a format of times, ignored columns, parents or a pattern that nodes below zoneLevel do not know
+	Zoned bool `cbor:"12,keyasint,omitempty" json:",omitempty"` // it has a zone, a format of times, ignored columns, parents or a pattern that nodes below feature.Level5 do not know
 
 	Succession *Succession `cbor:"13,keyasint,omitempty" json:",omitempty"`
 
 	MinLevel int `cbor:"14,keyasint,omitempty" json:",omitempty"` // that a node needs for settings which none of the flags above covers
 }
-
-// zoneLevel is the level from which a mapping may declare the zone of its times.
-const zoneLevel = 5
 
 func (PutMapping) kind() Kind { return kindPutMapping }
 

@@ -12,9 +12,6 @@ import (
 // ["42", no value]. Where that is impossible, a reconciliation takes the place of the backlog.
 
 const (
-	// backlogLevel is the level from which a revision can have a [Backlog].
-	backlogLevel = 6
-
 	// UnknownRow is the key of an event whose row has no name under the present revision. Its delivery asks for a reconciliation.
 	UnknownRow = "[]"
 

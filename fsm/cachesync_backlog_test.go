@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // withBacklog returns a state in which mapping m has events, a repeat, a dead letter and a prepared event, and a function that applies
@@ -90,7 +92,7 @@ func TestBacklog_BecomesARepairUntilTheUpgradeIsFinished(t *testing.T) {
 			PutCache{Mapping: revise(Backlog{}), Fill: true, AcceptsShards: true}},
 		{CaptureChanges{Tables: []CapturedTable{{Dropped: true, Surplus: true}}}, CaptureChanges{Tables: []CapturedTable{{Dropped: true}}}},
 	} {
-		if got := (Op{Command: pair[0]}).For(backlogLevel - 1).Command; !reflect.DeepEqual(got, pair[1]) {
+		if got := (Op{Command: pair[0]}).For(feature.Level6 - 1).Command; !reflect.DeepEqual(got, pair[1]) {
 			t.Errorf("got %+v, want %+v", got, pair[1])
 		}
 	}

@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/quiescehq/quiesce/internal/feature"
+
 // PutCache declares a mapping together with its schedule and its fill, so that no cache is left with only some of them.
 type PutCache struct {
 	Mapping  PutMapping   `cbor:"1,keyasint"`
@@ -28,12 +30,9 @@ const CauseFill = "the cache was added or changed"
 
 func (PutCache) kind() Kind { return kindPutCache }
 
-// fileLevel is the level from which the state says which file has declared a cache or a service.
-const fileLevel = 4
-
 func (c PutCache) level() int {
-	return max(c.Mapping.level(), levelIf(c.File != "", fileLevel), levelIf(c.Excluded != nil || c.AcceptsShards, memoryLevel),
-		levelIf(c.Options.Unchecked, orphanLevel))
+	return max(c.Mapping.level(), levelIf(c.File != "", feature.Level4), levelIf(c.Excluded != nil || c.AcceptsShards, feature.Level5),
+		levelIf(c.Options.Unchecked, feature.Level7))
 }
 
 func (c PutCache) reduced(level int) Command {
@@ -42,11 +41,11 @@ func (c PutCache) reduced(level int) Command {
 		c.Options.RowsOnly = false
 	}
 	c.Mapping.Succession = c.Mapping.Succession.reduced(level)
-	if level < memoryLevel {
+	if level < feature.Level5 {
 		c.Excluded = nil
 		c.AcceptsShards = false
 	}
-	if level < fileLevel {
+	if level < feature.Level4 {
 		c.File = ""
 	}
 	return c

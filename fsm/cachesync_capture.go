@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/quiescehq/quiesce/internal/feature"
+)
 
 // Held is an XA transaction that is prepared. The binary log has its rows already, but they are visible only after its
 // commit, which names nothing but the XID.
@@ -43,10 +47,10 @@ type CaptureChanges struct {
 func (CaptureChanges) kind() Kind { return kindCaptureChanges }
 
 func (c CaptureChanges) level() int {
-	level := max(levelIf(len(c.Parents) > 0, fanOutLevel), levelIf(len(c.Removed) > 0, repeatBatchLevel), levelIf(c.LongKeys, longKeyLevel))
+	level := max(levelIf(len(c.Parents) > 0, feature.Level5), levelIf(len(c.Removed) > 0, feature.Level6), levelIf(c.LongKeys, feature.Level7))
 	for _, t := range c.Tables {
-		level = max(level, levelIf(t.Routine, 3), levelIf(t.Dropped, memoryLevel), levelIf(t.Surplus, backlogLevel),
-			levelIf(t.KeepsRows, recoveryLevel))
+		level = max(level, levelIf(t.Routine, feature.Level3), levelIf(t.Dropped, feature.Level5), levelIf(t.Surplus, feature.Level6),
+			levelIf(t.KeepsRows, feature.Level8))
 	}
 	return level
 }
@@ -54,9 +58,9 @@ func (c CaptureChanges) level() int {
 func (c CaptureChanges) reduced(level int) Command {
 	c.Tables = slices.Clone(c.Tables)
 	for i := range c.Tables {
-		c.Tables[i].Routine = c.Tables[i].Routine && level >= 3
-		c.Tables[i].Dropped = c.Tables[i].Dropped && level >= memoryLevel
-		c.Tables[i].Surplus = c.Tables[i].Surplus && level >= backlogLevel
+		c.Tables[i].Routine = c.Tables[i].Routine && level >= feature.Level3
+		c.Tables[i].Dropped = c.Tables[i].Dropped && level >= feature.Level5
+		c.Tables[i].Surplus = c.Tables[i].Surplus && level >= feature.Level6
 		c.Tables[i].KeepsRows = false
 	}
 	return c

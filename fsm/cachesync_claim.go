@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -31,7 +32,7 @@ func (c Claim) clipped() Claim {
 // other cache of a backup from another cluster is idle until it is known that this is no copy. origin is the id of that cluster, or
 // empty for a backup of this one. It does nothing unless the level in use allows claims.
 func (s *State) SucceedClaims(present *State, origin string, level int) {
-	if level < memoryLevel {
+	if level < feature.Level5 {
 		return
 	}
 	var all []Mapping

@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/quiescehq/quiesce/internal/text"
+import (
+	"github.com/quiescehq/quiesce/internal/feature"
+	"github.com/quiescehq/quiesce/internal/text"
+)
 
 // Comparison is what a mapping keeps of its last reconciliation of the whole table, since old reconciliations are
 // deleted.
@@ -27,11 +30,11 @@ type Unchecked struct {
 }
 
 func (c CheckpointReconciliation) level() int {
-	return max(levelIf(c.Unchecked != Unchecked{}, 3), levelIf(c.LongKeys, longKeyLevel))
+	return max(levelIf(c.Unchecked != Unchecked{}, feature.Level3), levelIf(c.LongKeys, feature.Level7))
 }
 
 func (c CheckpointReconciliation) reduced(level int) Command {
-	if level < 3 {
+	if level < feature.Level3 {
 		c.Unchecked = Unchecked{}
 	}
 	return c
@@ -62,18 +65,20 @@ func (x Spotted) clipped() *Spotted {
 	return &Spotted{Key: text.Clip(x.Key, ErrorBytesMax), Class: text.Clip(x.Class, NameBytesMax)}
 }
 
-func (c FinishReconciliation) level() int { return max(levelIf(c.Keep, 1), levelIf(c.Blind, 3)) }
+func (c FinishReconciliation) level() int {
+	return max(levelIf(c.Keep, feature.Level1), levelIf(c.Blind, feature.Level3))
+}
 
 func (c FinishReconciliation) reduced(level int) Command {
-	c.Keep, c.Blind = c.Keep && level >= 1 && !c.Blind, false // it must not count as a look for orphan keys
+	c.Keep, c.Blind = c.Keep && level >= feature.Level1 && !c.Blind, false // it must not count as a look for orphan keys
 	return c
 }
 
-func (c DiscardEvents) level() int          { return levelIf(c.Miss, 1) }
+func (c DiscardEvents) level() int          { return levelIf(c.Miss, feature.Level1) }
 func (c DiscardEvents) reduced(int) Command { c.Miss = false; return c }
 
 func (c DeleteMapping) level() int {
-	return max(levelIf(c.Force, 1), levelIf(c.LeavesKeys, memoryLevel))
+	return max(levelIf(c.Force, feature.Level1), levelIf(c.LeavesKeys, feature.Level5))
 }
 
 func (c DeleteMapping) reduced(int) Command {
@@ -82,30 +87,30 @@ func (c DeleteMapping) reduced(int) Command {
 }
 
 func (c PutMapping) level() int {
-	return max(levelIf(c.Extended, 1), levelIf(c.Broad, 3), levelIf(c.Qualified || len(c.Sources) > 0, shardLevel), levelIf(c.Zoned, zoneLevel),
-		levelIf(c.Succession != nil, memoryLevel), levelIf(!c.backlog().IsZero(), backlogLevel), c.MinLevel)
+	return max(levelIf(c.Extended, feature.Level1), levelIf(c.Broad, feature.Level3), levelIf(c.Qualified || len(c.Sources) > 0, feature.Level4), levelIf(c.Zoned, feature.Level5),
+		levelIf(c.Succession != nil, feature.Level5), levelIf(!c.backlog().IsZero(), feature.Level6), c.MinLevel)
 }
 
 func (c ObserveTable) level() int {
-	return max(levelIf(c.Miss != "" || c.Origin != "", 1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, 3),
-		levelIf(c.Misfits != nil, shardLevel), levelIf(c.ResidueGone || c.OnlyWrong || c.Claim != nil, memoryLevel),
-		levelIf(c.KeepsRows || c.Inactive != "", recoveryLevel))
+	return max(levelIf(c.Miss != "" || c.Origin != "", feature.Level1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, feature.Level3),
+		levelIf(c.Misfits != nil, feature.Level4), levelIf(c.ResidueGone || c.OnlyWrong || c.Claim != nil, feature.Level5),
+		levelIf(c.KeepsRows || c.Inactive != "", feature.Level8))
 }
 
 func (c ObserveTable) reduced(level int) Command {
 	c.KeepsRows = false
-	if level < memoryLevel {
+	if level < feature.Level5 {
 		c.ResidueGone = false
 		c.OnlyWrong = false
 		c.Claim = nil
 	}
-	if level < shardLevel {
+	if level < feature.Level4 {
 		c.Misfits = nil
 	}
-	if level < 3 {
+	if level < feature.Level3 {
 		c.Overflow, c.Spotted, c.Matched = false, nil, nil
 	}
-	if level < 1 {
+	if level < feature.Level1 {
 		c.Miss, c.Origin = "", ""
 	}
 	return c

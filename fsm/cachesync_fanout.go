@@ -39,8 +39,6 @@ type AdvanceFanOuts struct {
 }
 
 const (
-	fanOutLevel = 5
-
 	causeFanOutsFull    = "more parents have changed than Quiesce can remember until it has looked up their children"
 	causeFanOutsRevised = "its mapping was changed before all children of a changed parent were delivered"
 )

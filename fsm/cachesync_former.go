@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // The leader decides what a change of a mapping leaves in Redis, because the state does not read specifications.
 
 const (
-	// memoryLevel is the level from which the state remembers what caches have written, and what they exclude.
-	memoryLevel = 5
 	// formerKeysMax limits the records of former keys. Beyond it, the oldest is forgotten.
 	formerKeysMax = MappingsMax
 )
@@ -76,9 +76,9 @@ func (c PutMapping) reduced(level int) Command {
 	return c
 }
 
-// reduced returns a copy with the fields that a node of a level below backlogLevel knows.
+// reduced returns a copy with the fields that a node of a level below feature.Level6 knows.
 func (by *Succession) reduced(level int) *Succession {
-	if by == nil || level < memoryLevel {
+	if by == nil || level < feature.Level5 {
 		return nil
 	}
 	known := *by

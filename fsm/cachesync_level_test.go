@@ -3,6 +3,8 @@ package fsm
 import (
 	"reflect"
 	"testing"
+
+	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 func TestPutMapping_WithBroadKeysIsNeverReducedForOlderNodes(t *testing.T) {
@@ -29,7 +31,7 @@ func TestMemory_IsLeftOutForTheLastReleaseAndNothingElseIs(t *testing.T) {
 		{CheckpointCleanup{Spared: 1, Emptied: []string{"a"}}, CheckpointCleanup{Spared: 1}},
 		{CaptureChanges{Tables: []CapturedTable{{Routine: true, Dropped: true}}}, CaptureChanges{Tables: []CapturedTable{{Routine: true}}}},
 	} {
-		if got := (Op{Command: pair[0]}).For(memoryLevel - 1).Command; !reflect.DeepEqual(got, pair[1]) {
+		if got := (Op{Command: pair[0]}).For(feature.Level5 - 1).Command; !reflect.DeepEqual(got, pair[1]) {
 			t.Errorf("got %+v, want %+v", got, pair[1])
 		}
 	}

@@ -3,6 +3,8 @@ package fsm
 import (
 	"strings"
 	"testing"
+
+	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 func TestLongKey_IsAcceptedOnlyInACommandThatSaysSo(t *testing.T) {
@@ -18,7 +20,7 @@ func TestLongKey_IsAcceptedOnlyInACommandThatSaysSo(t *testing.T) {
 		if result := do(s, command); result.Refused() == c.accepted {
 			t.Errorf("%+v: the code is %q", c, result.Code)
 		}
-		if got, want := (Op{Command: command}).Level(), levelIf(c.longKeys, longKeyLevel); got != want {
+		if got, want := (Op{Command: command}).Level(), levelIf(c.longKeys, feature.Level7); got != want {
 			t.Errorf("%+v: the level is %d, want %d", c, got, want)
 		}
 	}

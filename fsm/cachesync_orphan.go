@@ -1,7 +1,6 @@
 package fsm
 
-// orphanLevel is the level from which the state has [OrphanCounts], and a person can answer that orphans are no cache.
-const orphanLevel = 7
+import "github.com/quiescehq/quiesce/internal/feature"
 
 // OrphanCounts counts the keys without a row in an adopted cache that need no approval. [KeyCounts].Orphan has the others.
 type OrphanCounts struct {
@@ -9,7 +8,7 @@ type OrphanCounts struct {
 	Kept    uint64 `cbor:"2,keyasint,omitempty"` // these are also among KeyCounts.Foreign
 }
 
-func (c CheckpointKeys) level() int { return levelIf(c.Decided != OrphanCounts{}, orphanLevel) }
+func (c CheckpointKeys) level() int { return levelIf(c.Decided != OrphanCounts{}, feature.Level7) }
 
 func (c CheckpointKeys) reduced(int) Command {
 	c.Decided = OrphanCounts{}

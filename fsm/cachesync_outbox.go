@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -271,9 +272,7 @@ type FailEvents struct {
 
 func (FailEvents) kind() Kind { return kindFailEvents }
 
-const partialDeliveryLevel = 5
-
-func (c FailEvents) level() int { return levelIf(c.DeliveredBefore != 0, partialDeliveryLevel) }
+func (c FailEvents) level() int { return levelIf(c.DeliveredBefore != 0, feature.Level5) }
 
 func (c FailEvents) reduced(int) Command {
 	c.DeliveredBefore = 0
@@ -317,7 +316,7 @@ type BuryEvents struct {
 
 func (BuryEvents) kind() Kind { return kindBuryEvents }
 
-func (c BuryEvents) level() int          { return levelIf(c.Shares, 1) }
+func (c BuryEvents) level() int          { return levelIf(c.Shares, feature.Level1) }
 func (c BuryEvents) reduced(int) Command { c.Shares = false; return c }
 
 func (c BuryEvents) apply(s *cachesync) Result {

@@ -4,9 +4,6 @@ package fsm
 // this cause is gone. A recheck is such a dry run, which the leader begins by itself. It gives way to any other reconciliation, and
 // its result counts only if it is clean, so it never adds to what a person has to do.
 
-// recoveryLevel is the level from which a cache recovers from migrations and questions without a person.
-const recoveryLevel = 8
-
 // dropRechecks deletes the rechecks of a mapping, so that they neither hold up other reconciliations nor fill the history.
 func (s *cachesync) dropRechecks(mapping string) {
 	var ids []uint64

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -23,7 +24,7 @@ type StartReconciliation struct {
 }
 
 func (c StartReconciliation) level() int {
-	return max(levelIf(c.Early, 3), levelIf(c.Recheck, recoveryLevel))
+	return max(levelIf(c.Early, feature.Level3), levelIf(c.Recheck, feature.Level8))
 }
 
 func (c StartReconciliation) reduced(int) Command {
@@ -360,11 +361,11 @@ type ApproveReconciliation struct {
 func (ApproveReconciliation) kind() Kind { return kindApproveReconciliation }
 
 func (c ApproveReconciliation) level() int {
-	return max(levelIf(c.Queue, 3), levelIf(c.Keep, orphanLevel), levelIf(c.Gone || c.MayBeLate, recoveryLevel))
+	return max(levelIf(c.Queue, feature.Level3), levelIf(c.Keep, feature.Level7), levelIf(c.Gone || c.MayBeLate, feature.Level8))
 }
 
 func (c ApproveReconciliation) reduced(level int) Command {
-	c.Queue = c.Queue && level >= 3
+	c.Queue = c.Queue && level >= feature.Level3
 	c.Gone = false
 	c.MayBeLate = false
 	return c

@@ -12,8 +12,6 @@ import (
 // runs these like any other cleanup, and then logs EndRemoval. In between, the mapping cannot change, and nobody can resume it.
 
 const (
-	removalLevel = 7
-
 	// FormerCleanupsMax limits the cleanups of former keys in one removal.
 	FormerCleanupsMax = 64
 

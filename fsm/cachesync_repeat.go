@@ -1,6 +1,10 @@
 package fsm
 
-import "strconv"
+import (
+	"strconv"
+
+	"github.com/quiescehq/quiesce/internal/feature"
+)
 
 // Repeat records that a row's change was delivered, and has to be delivered again. A reader that read the row before the
 // change may store the old value after the first delivery, and only a later delivery removes it.
@@ -193,5 +197,5 @@ func (s *cachesync) OldestRepeat(mapping string, from uint64) (at uint64, found 
 	return at, found
 }
 
-func (c SettleEvents) level() int          { return levelIf(c.Repeat, 3) }
+func (c SettleEvents) level() int          { return levelIf(c.Repeat, feature.Level3) }
 func (c SettleEvents) reduced(int) Command { c.Repeat = false; return c }

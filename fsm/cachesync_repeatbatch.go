@@ -11,8 +11,6 @@ import (
 // the earlier steps again.
 
 const (
-	repeatBatchLevel = 6
-
 	// The batches may take repeatBytesPerSlot for each slot of the outbox, which is 32 MB. Beyond that, each row gets a Repeat, of
 	// which a row has only one however often it changes.
 	repeatBytesPerSlot = 32

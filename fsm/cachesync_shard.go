@@ -3,10 +3,9 @@ package fsm
 import (
 	"slices"
 	"strings"
-)
 
-// shardLevel is the level from which a mapping may have several tables.
-const shardLevel = 4
+	"github.com/quiescehq/quiesce/internal/feature"
+)
 
 // Shard is one table of a sharded mapping, as the reader of its binary log last saw it.
 type Shard struct {
@@ -118,9 +117,9 @@ func (ObserveShards) kind() Kind { return kindObserveShards }
 func (c ObserveShards) level() int {
 	isLater := func(change ShardChange) bool { return change.Shard.New || change.Shard.Spelling != "" }
 	if slices.ContainsFunc(c.Changes, func(change ShardChange) bool { return change.KeepsRows }) {
-		return recoveryLevel
+		return feature.Level8
 	}
-	return levelIf(len(c.Spelled) > 0 || slices.ContainsFunc(c.Changes, isLater), memoryLevel)
+	return levelIf(len(c.Spelled) > 0 || slices.ContainsFunc(c.Changes, isLater), feature.Level5)
 }
 
 func (c ObserveShards) reduced(level int) Command {
@@ -128,7 +127,7 @@ func (c ObserveShards) reduced(level int) Command {
 	for i := range c.Changes {
 		c.Changes[i].KeepsRows = false
 	}
-	if level >= memoryLevel {
+	if level >= feature.Level5 {
 		return c
 	}
 

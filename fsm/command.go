@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/quiescehq/quiesce/internal/feature"
+
 // Kind is the number of a command in the log. A number is never used again: a kind that is deleted leaves a gap.
 type Kind uint8
 
@@ -111,17 +113,17 @@ const Level = 8
 
 // levels holds the kinds that were added since the present logVersion began.
 var levels = map[Kind]int{
-	kindReportHealth:   1,
-	kindCaptureChanges: 2,
-	kindPutCache:       3,
-	kindConfirmLock:    3,
-	kindRepeatEvents:   3,
-	kindObserveShards:  shardLevel,
-	kindAdvanceFanOuts: fanOutLevel,
+	kindReportHealth:   feature.Level1,
+	kindCaptureChanges: feature.Level2,
+	kindPutCache:       feature.Level3,
+	kindConfirmLock:    feature.Level3,
+	kindRepeatEvents:   feature.Level3,
+	kindObserveShards:  feature.Level4,
+	kindAdvanceFanOuts: feature.Level5,
 
-	kindEndRepeatBatches: repeatBatchLevel,
-	kindBeginRemoval:     removalLevel,
-	kindEndRemoval:       removalLevel,
+	kindEndRepeatBatches: feature.Level6,
+	kindBeginRemoval:     feature.Level7,
+	kindEndRemoval:       feature.Level7,
 }
 
 type kindInfo struct {

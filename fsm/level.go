@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/quiescehq/quiesce/internal/feature"
+
 // extended is a command with fields that were added since the present logVersion began. Such a field is left out of the
 // encoding while it is zero, and the command then does what it did without the field.
 type extended interface {
@@ -17,7 +19,7 @@ type reducible interface {
 
 // Level returns the level that a node needs to read the op.
 func (o Op) Level() int {
-	level := max(levels[o.Command.kind()], levelIf(o.By.Shares, 1))
+	level := max(levels[o.Command.kind()], levelIf(o.By.Shares, feature.Level1))
 	if c, ok := o.Command.(extended); ok {
 		level = max(level, c.level())
 	}
@@ -27,7 +29,7 @@ func (o Op) Level() int {
 // For returns the op without the optional fields that a node of the given level does not know. The result may still
 // need a higher level.
 func (o Op) For(level int) Op {
-	o.By.Shares = o.By.Shares && level >= 1
+	o.By.Shares = o.By.Shares && level >= feature.Level1
 	if c, ok := o.Command.(reducible); ok && c.level() > level {
 		o.Command = c.reduced(level)
 	}

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // services is the domain of services: their instances and budgets, the rollouts that stop or restart them, and the
@@ -137,7 +139,7 @@ type PutService struct {
 	File                  string          `cbor:"18,keyasint,omitempty" json:",omitempty"` // see Service.File; empty: it stays as it is
 }
 
-func (c PutService) level() int { return levelIf(c.File != "", fileLevel) }
+func (c PutService) level() int { return levelIf(c.File != "", feature.Level4) }
 
 func (c PutService) reduced(int) Command {
 	c.File = ""

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -132,7 +133,7 @@ type NewCleanup struct {
 
 func (NewCleanup) kind() Kind { return kindNewCleanup }
 func (c NewCleanup) level() int {
-	return max(levelIf(c.Mapping != "", 1), levelIf(len(c.Templates) > 0, 3))
+	return max(levelIf(c.Mapping != "", feature.Level1), levelIf(len(c.Templates) > 0, feature.Level3))
 }
 
 func (c NewCleanup) apply(s *services) Result {
@@ -275,11 +276,11 @@ type CheckpointCleanup struct {
 func (CheckpointCleanup) kind() Kind { return kindCheckpointCleanup }
 
 func (c CheckpointCleanup) level() int {
-	return max(levelIf(c.Spared > 0, 3), levelIf(len(c.Emptied) > 0, memoryLevel))
+	return max(levelIf(c.Spared > 0, feature.Level3), levelIf(len(c.Emptied) > 0, feature.Level5))
 }
 
 func (c CheckpointCleanup) reduced(level int) Command {
-	if level < 3 {
+	if level < feature.Level3 {
 		c.Spared = 0
 	}
 	c.Emptied = nil

@@ -3,16 +3,14 @@ package fsm
 import (
 	"slices"
 
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // An instance has crashed if it ends although nobody has asked it to stop. Only its own process can tell that from a deliberate
 // exit, so it reports the cause with its drain or with its exit. A process that dies without a report is lost instead.
 
-// crashLevel is the level from which the state records crashes, and rollouts follow their replacements.
-const crashLevel = 7
-
-func (c DrainInstance) level() int { return levelIf(c.Crash != "", crashLevel) }
+func (c DrainInstance) level() int { return levelIf(c.Crash != "", feature.Level7) }
 
 func (c DrainInstance) reduced(int) Command {
 	c.Crash = ""
@@ -20,12 +18,12 @@ func (c DrainInstance) reduced(int) Command {
 }
 
 func (c FinishInstance) level() int {
-	return max(levelIf(c.Crash != "", crashLevel), levelIf(c.Intent != "", restartLevel))
+	return max(levelIf(c.Crash != "", feature.Level7), levelIf(c.Intent != "", feature.Level8))
 }
 
 func (c FinishInstance) reduced(level int) Command {
 	c.Intent = ""
-	if level < crashLevel {
+	if level < feature.Level7 {
 		c.Crash = ""
 	}
 	return c

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 const testMinReadyMs, testObserveMs = 100, 1000
@@ -147,9 +149,9 @@ func TestCrash_IsLeftOutDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
 	for _, c := range []Command{DrainInstance{Crash: "x"}, FinishInstance{Crash: "x"}, NewRollout{AwaitLost: true, FollowReplacements: true}} {
 		op := Op{Command: c}
-		reduced := op.For(crashLevel - 1)
+		reduced := op.For(feature.Level7 - 1)
 		rollout, isRollout := reduced.Command.(NewRollout)
-		if op.Level() != crashLevel || reduced.Level() >= crashLevel || isRollout && !rollout.AwaitLost {
+		if op.Level() != feature.Level7 || reduced.Level() >= feature.Level7 || isRollout && !rollout.AwaitLost {
 			t.Errorf("%+v has level %d, and becomes %+v; want that only the new field is left out", c, op.Level(), reduced.Command)
 		}
 	}

@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/quiescehq/quiesce/internal/feature"
+)
 
 // Drains: which instance may go out of service now. The budget is checked in the entry that asks for a drain, and in
 // each entry that makes room.
@@ -288,7 +292,7 @@ type ReportPhase struct {
 	CutOff []Connections `cbor:"9,keyasint,omitempty" json:",omitempty"` // see Instance; empty: unchanged
 }
 
-func (c ReportPhase) level() int { return levelIf(len(c.CutOff) > 0, restartLevel) }
+func (c ReportPhase) level() int { return levelIf(len(c.CutOff) > 0, feature.Level8) }
 
 func (c ReportPhase) reduced(int) Command {
 	c.CutOff = nil

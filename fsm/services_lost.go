@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -22,24 +23,24 @@ const (
 )
 
 func (c RegisterInstance) level() int {
-	return max(levelIf(c.Continues != "" || c.NoUndoFrom != "" || c.KeepIfLost, 3), levelIf(c.ProvesLife || c.KeepsStart, restartLevel))
+	return max(levelIf(c.Continues != "" || c.NoUndoFrom != "" || c.KeepIfLost, feature.Level3), levelIf(c.ProvesLife || c.KeepsStart, feature.Level8))
 }
 
 func (c RegisterInstance) reduced(level int) Command {
 	c.ProvesLife, c.KeepsStart = false, false
-	if level < 3 {
+	if level < feature.Level3 {
 		c.Continues, c.NoUndoFrom, c.KeepIfLost = "", "", false
 	}
 	return c
 }
 
 func (c NewRollout) level() int {
-	return max(levelIf(c.AwaitLost, 3), levelIf(c.FollowReplacements, crashLevel), levelIf(c.JudgeNew, restartLevel))
+	return max(levelIf(c.AwaitLost, feature.Level3), levelIf(c.FollowReplacements, feature.Level7), levelIf(c.JudgeNew, feature.Level8))
 }
 
 func (c NewRollout) reduced(level int) Command {
-	c.AwaitLost = c.AwaitLost && level >= 3
-	c.FollowReplacements = c.FollowReplacements && level >= crashLevel
+	c.AwaitLost = c.AwaitLost && level >= feature.Level3
+	c.FollowReplacements = c.FollowReplacements && level >= feature.Level7
 	c.JudgeNew = false
 	return c
 }

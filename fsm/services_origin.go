@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/quiescehq/quiesce/internal/feature"
+)
 
 const issuerBytesMax = 320
 
@@ -11,7 +15,7 @@ type ConnectionOrigin struct {
 	Since  []uint64 `cbor:"2,keyasint,omitempty"` // without an issuer: for each id, the cluster time of its first report
 }
 
-func (c ReportConnections) level() int { return levelIf(len(c.Issuers) > 0, 1) }
+func (c ReportConnections) level() int { return levelIf(len(c.Issuers) > 0, feature.Level1) }
 
 func (c ReportConnections) reduced(int) Command { c.Issuers = nil; return c }
 

@@ -19,9 +19,6 @@ import (
 //
 // Restarts without JudgesNew keep the rules of services_replacement.go, so that older logs replay to the same state.
 
-// restartLevel is the level from which restarts follow these rules.
-const restartLevel = 8
-
 // rollbackWithinMs is how long after a failed rollout its release is taken to be still installed.
 const rollbackWithinMs = 60 * 60 * 1000
 

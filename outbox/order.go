@@ -5,12 +5,10 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
-
-// epochLevel is the level of the log from which all nodes write in epochs.
-const epochLevel = 3
 
 // tokensAskedFor is how long a mapping's events leave guards after an application has got a token for one.
 const tokensAskedFor = time.Hour
@@ -69,7 +67,7 @@ func (r *run) watchLevel() {
 	r.log.View(func(s *fsm.State) { pending = s.PendingCount() > 0 })
 	switch {
 	case !pending: // a write that is still on its way has left its event pending
-	case r.servers.Level() < epochLevel:
+	case r.servers.Level() < feature.Level3:
 		r.olderSeenAt = time.Now()
 	default:
 		r.allUseEpochs = r.olderSeenAt.IsZero() || time.Since(r.olderSeenAt) > r.cfg.AttemptTimeout

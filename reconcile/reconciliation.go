@@ -63,7 +63,7 @@ type reconciliation struct {
 	sparse   bool   // it reads only the rows that have keys: see cachedRows
 	blind    bool   // it could not look for keys without a row
 
-	suspectsAll bool     // see the function
+	suspectsAll bool     // it takes the keys that it cannot compare for stale
 	asked       []string // all keys whose deletion awaits approval; nil if they are not all known
 
 	renewsExpiry bool // see needsExpiry

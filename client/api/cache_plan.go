@@ -92,7 +92,7 @@ type CachePlan struct {
 	ExcludedAbsent []string `json:"excluded_absent,omitempty" doc:"Those of them that their table does not have under any name"`
 	ExcludedTables []string `json:"excluded_tables,omitempty" doc:"Tables that a command has left out, and that stay out when the cache's file is applied"`
 	Renamed        []string `json:"renamed,omitempty" doc:"Columns, as OLD=NEW, that a command has called renamed. They keep their fields when the cache's file is applied"`
-	Remembers      bool     `json:"remembers,omitempty" doc:"The cluster would store these four anew, even if the cache is unchanged"`
+	Remembers      bool     `json:"remembers,omitempty" doc:"The cluster would store new values of excluded, excluded_absent, excluded_tables or renamed, even if the cache is otherwise unchanged"`
 }
 
 // CacheNote is one remark of a [CachePlan].

@@ -16,7 +16,7 @@ import (
 type tableEvent struct {
 	name   string
 	shape  string // the only one that it fits; "" for all
-	way    string // likewise
+	way    string // the only capture method that it fits; "" for all
 	hidden bool   // only a comparison of values finds its damage
 	play   func(s *subject, r *rand.Rand)
 }

@@ -467,7 +467,7 @@ func (a *addition) putCache(ctx context.Context) error {
 	if a.entry != nil { // its plan was shown before
 		return nil
 	}
-	if !a.addsPrefix() { // likewise
+	if !a.addsPrefix() { // the question about a new prefix has shown the plan
 		a.describe()
 	}
 	if a.spec.Way == mapping.WayBinlog {

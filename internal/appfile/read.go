@@ -48,7 +48,7 @@ type Entry struct {
 type document struct {
 	Name     string                  `json:"name"`
 	Source   string                  `json:"source"` // of the caches that name none
-	Target   string                  `json:"target"` // likewise
+	Target   string                  `json:"target"` // of the caches that name none
 	Caches   map[string]cacheEntry   `json:"caches"`
 	Services map[string]serviceEntry `json:"services"`
 }

@@ -46,7 +46,7 @@ type Node struct {
 
 	reloading sync.Mutex
 	loaded    config.Config // that was taken over last; guarded by reloading
-	closed    bool          // likewise
+	closed    bool          // guarded by reloading
 
 	reloadFailure atomic.Pointer[string] // the error of the last reload; nil if it succeeded
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/querycache"
 	"github.com/quiescehq/quiesce/internal/cache/repeat"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reach"
@@ -254,7 +255,7 @@ func (w *wiring) openHealth(prober *reach.Prober) {
 		Rows:       func(m fsm.Mapping) health.Rows { return w.rowsOf(m, w.delivery.Share(m.Name)) },
 		Progress:   w.progress,
 		Offers:     w.freshness,
-		Publishes:  func() bool { return w.log.LevelInUse() >= health.WatermarkLevel },
+		Publishes:  func() bool { return w.log.LevelInUse() >= feature.Level6 },
 		Blocked:    func(mapping string) string { return w.delivery.Share(mapping).Blocked },
 	})
 

@@ -62,6 +62,6 @@ func (t *Target) execUntouched(ctx context.Context, pipe redis.Pipeliner, queue 
 	untouched := pipe.Do(ctx, "client", "no-touch", "on")
 	queue()
 	pipe.Do(ctx, "client", "no-touch", "off")
-	_, _ = pipe.Exec(ctx) // likewise
+	_, _ = pipe.Exec(ctx) // each error is also on a reply
 	t.noTouch.note(ctx, untouched.Err())
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // A command that a node does not know would stop that node. So the leader logs only commands of the level that is in use
@@ -28,9 +29,6 @@ const (
 	levelMark   = ";level=" // must be last: older nodes parse everything after it as a number
 	usesMark    = ";uses="
 	removedMark = ";removed"
-
-	// operatorLevel is the first level whose nodes wait for an operator to finish an upgrade.
-	operatorLevel = 3
 )
 
 // published is the parsed version of a node's row.
@@ -116,7 +114,7 @@ func (r *Replica) putNode(ctx context.Context, l *leadership, n fsm.Node) error 
 			now.unpublished--
 		}
 	})
-	p.uses, p.marked = now.inUse, p.level >= operatorLevel && (now.marked || now.unpublished <= 0)
+	p.uses, p.marked = now.inUse, p.level >= feature.Level3 && (now.marked || now.unpublished <= 0)
 	n.Version = p.String()
 	_, err := r.propose(ctx, l, []fsm.Op{{Command: fsm.PutNode{Node: n}}})
 	return err

@@ -6,12 +6,10 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/transport"
 )
-
-// probeLevel is the first level whose nodes answer callProbe.
-const probeLevel = 3
 
 // votersRows returns the rows of the voters that have published themselves, and the cluster time.
 func (r *Replica) votersRows() (rows []fsm.Node, now uint64) {
@@ -74,7 +72,7 @@ func (r *Replica) askProbe(ctx context.Context, n fsm.Node, q reach.Question) (r
 	switch {
 	case n.ID == r.cfg.NodeID:
 		report, err = r.answerProbe(ctx, r.self(), q)
-	case parsePublished(n.Version).level >= probeLevel:
+	case parsePublished(n.Version).level >= feature.Level3:
 		report, err = ask[reach.Report](ctx, r.transport, Peer{ID: n.ID, Addr: r.addresses.locate(n.ID, n.PeerAddr)}, callProbe, q)
 	default:
 		return report, false

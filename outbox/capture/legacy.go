@@ -2,6 +2,7 @@ package capture
 
 import (
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -18,11 +19,8 @@ func withLegacyFeatures(parts Parts) Parts {
 // either for a loss, and reconcile. So until an upgrade from it is finished, both are stored in their short forms, and only the
 // reader's memory has the whole ones.
 
-// wholeTextsLevel is the level of the log from which all nodes can read the whole forms.
-const wholeTextsLevel = 3
-
 func (r *reader) storesWholeTexts() bool {
-	return r.task.Level == nil || r.task.Level() >= wholeTextsLevel
+	return r.task.Level == nil || r.task.Level() >= feature.Level3
 }
 
 // storedPosition returns the text under which a position is stored.

@@ -143,7 +143,7 @@ func (p *program) write(ctx context.Context) {
 	brief, cancel := context.WithTimeout(ctx, writePaceMax)
 	defer cancel()
 	if p.app.Client().Barrier(brief) == nil {
-		_, _ = p.db.ExecContext(ctx, "UPDATE confirmed SET n = GREATEST(n, ?)", n) // likewise
+		_, _ = p.db.ExecContext(ctx, "UPDATE confirmed SET n = GREATEST(n, ?)", n) // MySQL may be down
 	}
 }
 

@@ -38,7 +38,7 @@ type Scout struct {
 
 	mu      sync.Mutex
 	found   map[string]sighting      // by mapping
-	spelled map[string]spellings     // likewise
+	spelled map[string]spellings     // by mapping
 	planned map[templateIn]time.Time // when a plan last saw keys of a template
 }
 

@@ -59,7 +59,7 @@ type Checked struct {
 	Source, Target, Table string
 	Columns               []byte
 	Extended, Broad       bool // see fsm.PutMapping
-	Qualified, Zoned      bool // likewise
+	Qualified, Zoned      bool // see fsm.PutMapping
 
 	Sources    []string // see fsm.Mapping
 	Succession *fsm.Succession

@@ -17,7 +17,7 @@ const readsMax = 5
 type register struct {
 	rediscache.Claims
 	sections map[string]json.RawMessage // by owner
-	claims   map[string][]Claim         // the same
+	claims   map[string][]Claim         // by owner
 }
 
 // readRegister reads the hash. It does not fetch or parse the text again if that is the known one.

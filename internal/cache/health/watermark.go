@@ -9,9 +9,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// WatermarkLevel is the level from which a cluster publishes watermarks. An earlier release would neither renew nor remove them.
-const WatermarkLevel = 6
-
 // Freshness is what the leader can vouch for about one cache.
 type Freshness struct {
 	Cache    string
