@@ -74,6 +74,7 @@ func (s *Server) checkAnchor(ctx context.Context, h Head, a anchor, reader uint3
 		return lost(appliedUnlogged)
 	}
 
+	// A restored server reuses file names and GTIDs. Without the file's time, its new transactions could be skipped as already read.
 	created, err := s.fileCreated(ctx, h, a.offset, reader)
 	if err == nil && created == a.created || err != nil && !errors.Is(err, ErrLost) {
 		return err

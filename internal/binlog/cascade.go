@@ -48,6 +48,8 @@ func (s *Stream) noteCascades(l *layout, deleted, updated bool, into *parentChan
 	case !deleted:
 		after, known = l.version(l.before)
 	}
+
+	// The snapshots may lack this version of the row. Unless they learn of it, a later cascade from its parent would leave its key stale.
 	if t.isChild && !known {
 		s.past.lose(&s.current, t)
 	} else if t.isChild && !deleted {
@@ -105,6 +107,7 @@ func (s *Stream) cascade(ctx context.Context, parent *watched, changes parentCha
 }
 
 func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []change) error {
+	// A snapshot that sees this transaction no longer has the children under their old parent, so their keys would be missed.
 	from := s.past.before(&s.current)
 	if from == nil {
 		return errNoSnapshot
@@ -128,6 +131,7 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []c
 			step.table.addKeys(&s.found, c.before, false)
 			if c.after != nil {
 				step.table.addKeys(&s.found, c.after, true)
+				// The log does not have this new version of the child, so a second cascade finds it only if it is remembered here.
 				s.past.remember(&s.current, step.table.name, c.after)
 			}
 		}

@@ -62,6 +62,7 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 	s.tables, s.layout, s.dependencies, s.settleAt = p.tables, nil, dependencies, Offset{}
 	s.unconfirmed.tables = nil
 	for _, t := range s.tables {
+		// A new plan must keep the open confirmations, or barriers would pass rows whose columns may have moved outside the log.
 		if t.hasNewID {
 			s.unconfirmed.add(t.name)
 		}
@@ -156,6 +157,7 @@ func (s *Stream) settle(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.publishPlan()
+	// Add the needs before reach marks the batch as settled, or a barrier could pass the misread rows while no repair is requested.
 	s.addNeeds(s.found.whole)
 	s.batch.Shards = append(s.batch.Shards, s.found.shards...)
 	s.found = changes{}
@@ -181,6 +183,7 @@ func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error
 	known := s.shapes()
 	for _, t := range s.tables {
 		own := slices.Contains(altered, t)
+		// Renaming a parent or its columns also changes the foreign keys of its children. With the old names, cascades would be missed.
 		renamesParent := (!e.understood || len(e.removed) > 0) && slices.ContainsFunc(altered, t.refersTo)
 		if !own && !renamesParent {
 			continue
@@ -218,6 +221,7 @@ func (s *Stream) awaitStatement(ctx context.Context) error {
 
 	err := s.awaitRead(ctx)
 	if err == nil && s.from.kind == kindFile {
+		// knownEnd was read before the marker was committed. An end that is read afterwards could cover commits that are not visible yet.
 		s.visibleTo = s.knownEnd
 	}
 	return err
@@ -245,6 +249,7 @@ func (t *shape) succeed(before *shape, statement *transaction) {
 		t.inserted = before.inserted
 	}
 
+	// A foreign key that is gone now may still have cascaded in the unread part of the log, so it is followed until the table settles.
 	t.former = slices.DeleteFunc(before.foreignKeys(), func(k foreignKey) bool { return slices.ContainsFunc(t.parents, k.equal) })
 }
 

@@ -109,6 +109,8 @@ func (s *Stream) confirm(ctx context.Context) error {
 		return nil
 	}
 
+	// Read the end of the log on both sides of the description. A row that is logged in between may have an earlier
+	// or a later definition, so it must neither confirm its id nor give an image.
 	from, err := s.server.End(ctx, s.head)
 	if err != nil {
 		return err
@@ -133,6 +135,7 @@ func (s *Stream) confirm(ctx context.Context) error {
 		}
 	}
 	s.unconfirmed = unconfirmed{logEnd: to}
+	// The offset may move again from here on, so the barriers of an outdated table's mappings must now be held back by name.
 	s.noteDoubts()
 	return nil
 }

@@ -26,7 +26,7 @@ type transaction struct {
 	xa             bool   // it is only prepared at its end
 	xid            string // of such a transaction
 	commitsXID     string // the prepared transaction that it commits
-	urgent         bool   // see Batch
+	urgent         bool   // the position after it should be stored soon
 	defines        bool   // it has DDL on a table that matters
 
 	changed bool     // it may have changed a table that matters
@@ -67,6 +67,7 @@ func (s *Stream) handle(ctx context.Context, e *replication.BinlogEvent) error {
 		s.rotate(e.Header, event)
 	case *replication.FormatDescriptionEvent:
 		s.created = e.Header.Timestamp
+		// After a reset or a restore, another file can have the same name. Reading it from the stored offset would skip its earlier changes.
 		if s.offset.File == s.from.offset.File && s.from.created != 0 && s.from.created != s.created {
 			return lost(wentBack)
 		}
@@ -127,6 +128,7 @@ func (s *Stream) reach() {
 	s.batch.Doubted = s.doubted
 	unsettled := s.settleAt != Offset{}
 	confirmed := s.offset
+	// Rows of an unconfirmed table may have been decoded into the wrong keys. The offset stands still, so that no barrier passes them.
 	if len(s.unconfirmed.tables) > 0 {
 		confirmed = s.batch.Offset
 	}
@@ -194,6 +196,7 @@ func (s *Stream) other(h *replication.EventHeader, data []byte) error {
 		return nil
 	}
 
+	// An unknown event may have changed rows, so skipping it could leave keys stale unless the server marks it as ignorable.
 	if h.Flags&replication.LOG_EVENT_IGNORABLE_F != 0 {
 		return nil
 	}
@@ -222,6 +225,8 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 	if t.defines {
 		withAltered, s.found.whole = s.found.whole, nil
 	}
+
+	// Publish the keys before the position moves, or a batch could be stored with a position after changes that it does not have.
 	if err := s.publish(); err != nil {
 		return err
 	}
@@ -270,6 +275,7 @@ func (s *Stream) query(ctx context.Context, event *replication.QueryEvent, whole
 
 	e := effectOf(string(event.Schema), text)
 	e.strict = isStrict(event.StatusVars)
+	// The part of a statement that was cut off may name any table, whose keys would stay stale if only the beginning counted.
 	e.anywhere = e.anywhere || !whole && e.verb != ""
 	if err := s.statement(ctx, e); err != nil {
 		return err
@@ -386,6 +392,7 @@ func (s *Stream) release(xid string, committed bool) error {
 	switch at := slices.IndexFunc(all, func(h Held) bool { return h.XID == xid }); {
 	case !committed:
 	case at < 0:
+		// The prepare lies before the beginning of capture, or there was no capacity to keep it. Any key may be stale after this commit.
 		s.needAll(causeXA)
 	default:
 		s.found.keys = append(s.found.keys, all[at].Keys...)

@@ -106,6 +106,7 @@ func (s *Stream) noteRead(mapping, why string) {
 
 // imageReaderOf returns nil if the rows of a layout give a mapping no images.
 func (s *Stream) imageReaderOf(l *layout, m followed) *imageReader {
+	// After an unlogged migration, a place in the row may belong to another column, whose value an image would write to Redis.
 	if !s.imaged[m.name] || !l.table.isCertain(&s.current) {
 		return nil
 	}
@@ -234,6 +235,7 @@ func (s *Stream) dropImages() {
 // commitImages replaces each image of a committed transaction with the last one of its row. A row has none if any change lacks one,
 // because the log may have a cascade in another order than it has happened.
 func (s *Stream) commitImages() {
+	// The transaction also has changes whose rows are unknown, so the last image of a row may not be what was committed.
 	if len(s.found.whole) > 0 {
 		s.dropImages()
 	}
@@ -261,6 +263,7 @@ func (b *Batch) addKeys(keys []Key) {
 	for _, k := range keys {
 		b.imageBytes += sizeOf(k.Image)
 		if b.imageBytes > imageBytesMax {
+			// Keep the key without its image, so that the row is read. Otherwise an earlier image of that row in the batch would count.
 			k.Image = nil
 		}
 		b.Keys = append(b.Keys, k)

@@ -106,6 +106,7 @@ func (s *Stream) endUnneeded(ctx context.Context) {
 	p := &s.past
 	for len(p.snapshots) > 0 {
 		oldest := p.snapshots[0]
+		// The newer snapshot may already lack the children that an unread cascade has deleted, so keep the older one up to its offset.
 		replaced := len(p.snapshots) > 1 && !s.offset.Before(p.snapshots[1].after) && !s.isPinned(oldest)
 		if !replaced && time.Now().Before(oldest.expires) {
 			return
@@ -192,6 +193,7 @@ func (s *snapshot) stopTimer() {
 }
 
 func (s *Stream) takeSnapshot(ctx context.Context) (*snapshot, error) {
+	// A row that was read from the log but is not visible yet would be neither in the snapshot nor remembered, and a cascade would miss it.
 	if err := s.awaitRead(ctx); err != nil {
 		return nil, err
 	}
@@ -202,6 +204,7 @@ func (s *Stream) takeSnapshot(ctx context.Context) (*snapshot, error) {
 	}
 
 	next := &snapshot{Snapshot: opened, expires: time.Now().Add(snapshotAgeMax), recent: map[tableName]*recentRows{}}
+	// Ask for the end after the snapshot is open. With an earlier offset, it could serve a cascade whose deleted rows it no longer has.
 	if next.after, err = s.head.endVia(ctx, opened); err != nil {
 		opened.Close()
 		return nil, err
@@ -283,6 +286,7 @@ func (p *past) remember(t *transaction, table tableName, v version) {
 		switch {
 		case recent.lacking:
 		case s.weight+v.weight() > recentRowsMax:
+			// Mark the table as incomplete. If the row were only left out, a cascade would miss it without requesting a reconciliation.
 			s.lose(table)
 		default:
 			recent.all = append(recent.all, v)

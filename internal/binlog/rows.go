@@ -94,6 +94,7 @@ func (s *Stream) layoutOf(m *replication.TableMapEvent) *layout {
 			k.outdated = k.outdated || c.Type != known.Type || c.Collation != known.Collation
 		}
 
+		// If the columns may have moved, a cached column could be taken for an ignored one, and its update would be skipped.
 		if k.unfit == "" && l.placesAreCertain(&s.current) {
 			k.ignored = l.indexesOf(f.ignores)
 		}
@@ -227,6 +228,7 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 			moved := update && k.unfit == "" && slices.ContainsFunc(k.indexes, l.changed)
 			switch {
 			case moved:
+				// A key column has changed. Name the old key too, or it would keep the value of a row that is no longer there.
 				s.readKey(ctx, k, l.before, l.before, false)
 				s.readKey(ctx, k, l.after, l.before, true)
 			case update:

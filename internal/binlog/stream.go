@@ -180,7 +180,7 @@ type Stream struct {
 
 	witnessAfter map[tableName]time.Time // no witness of a table is read before; belongs to the taker
 
-	stored atomic.Pointer[Offset] // see Stored
+	stored atomic.Pointer[Offset] // no later stream begins before this offset
 
 	// These belong to the goroutine of Read, which holds handling for each event.
 	handling sync.Mutex
@@ -201,7 +201,7 @@ type Stream struct {
 	dependencies map[string]Dependencies
 	reshaped     []string // not yet in the batch
 	settleAt     Offset   // see Stream.settle; zero if nothing waits for that
-	doubted      []string // see Batch
+	doubted      []string // the mappings whose rows may have been misread
 	knownEnd     Offset   // of the log, at the last description
 	visibleTo    Offset   // all earlier commits are visible; only known without GTIDs
 	unconfirmed  unconfirmed
@@ -229,6 +229,7 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 		return nil, lost(why)
 	}
 
+	// A commit before the position may not be visible yet. A backfill would then read the old row, and the stream would never report it.
 	if err := s.awaitVisible(ctx, from.kind, commits{gtids: from.set(), offset: h.Offset}); err != nil {
 		return nil, err
 	}
@@ -316,6 +317,7 @@ func (s *Stream) Take() Batch {
 	b.Position, b.Unfinished = s.position.String(), s.partial != nil
 
 	if s.position.kind == kindGTID && b.number > s.visible {
+		// Include the transaction that is still being read. The position lacks its GTID, so its keys could be delivered before it is visible.
 		b.commits.gtids = s.gtidsWith(s.partial)
 	}
 
@@ -348,6 +350,7 @@ func (s *Stream) AwaitVisible(ctx context.Context, b Batch) error {
 // publish moves what was found into the batch, and waits while that is full. It keeps the changes of an XA transaction, and
 // those that may have images.
 func (s *Stream) publish() error {
+	// An XA transaction is logged when it is prepared. A delivery now would read the old rows, and its commit does not name them again.
 	if s.current.xa {
 		s.limitHeld()
 		return nil
@@ -373,6 +376,7 @@ func (s *Stream) publish() error {
 		b.Shards = append(b.Shards, s.found.shards...)
 		s.found.shards = nil
 
+		// Note the commit under the same lock as its keys, or they could be taken and delivered without waiting until it is visible.
 		s.noteCommit()
 		s.mu.Unlock()
 		signal(s.ready)

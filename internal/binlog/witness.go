@@ -35,6 +35,7 @@ type witness struct {
 // offerWitness makes the present row the witness of its transaction, if it is its first change and can be recognized.
 func (s *Stream) offerWitness(l *layout, deleted, updated bool) {
 	t := &s.current
+	// A later change may restore the value from before the transaction. A read would then match while the commit is still invisible.
 	first := !t.changed
 	t.changed = true
 
@@ -71,6 +72,7 @@ func (l *layout) witness(deleted, updated bool) *witness {
 		}
 	}
 
+	// An updated row also exists before the commit, so finding it without comparing a changed value would prove nothing.
 	if len(key) == 0 || updated && w.value == nil {
 		return nil
 	}

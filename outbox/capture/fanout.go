@@ -66,6 +66,7 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 			s.lookupsAfter = time.Now().Add(lookupsRest)
 			later = append(later, f.keys...)
 		case children.Cursor != nil:
+			// The response has only some of the children. The others would stay stale, so all these parents become fan-outs.
 			capacity = 0
 			later = append(later, f.keys...)
 		default:
@@ -212,6 +213,7 @@ func (f *fanOutWorker) advance(ctx context.Context, due []fsm.FanOut) error {
 		f.last = x.Parent
 		page, rows, err := f.read(ctx, x, childrenPerPage-len(c.Events))
 		if _, isInvalid := errors.AsType[*mapping.KeyError](err); isInvalid || errors.Is(err, mysql.ErrNoIndex) {
+			// No retry would find these children, so their keys would stay stale without a reconciliation.
 			c.Need = fitCause("a parent has changed, and " + err.Error())
 			break
 		}
@@ -226,6 +228,7 @@ func (f *fanOutWorker) advance(ctx context.Context, due []fsm.FanOut) error {
 		}
 	}
 
+	// Deliver before the cursor is logged. In the other order, a leader that dies in between would leave this page of children stale.
 	if f.task.Deliver != nil && len(c.Events) > 0 {
 		c.Events = f.task.Deliver(ctx, c.Events, 0)
 	}

@@ -18,7 +18,7 @@ const (
 
 // observation is the end of the log, and the tables as they were just before.
 type observation struct {
-	number  uint32 // see sourceState.begun
+	number  uint32 // of its request for the head; it answers the marks with lower numbers
 	at      time.Time
 	created map[mapping.TableName]string
 	shards  []listing
@@ -32,15 +32,18 @@ func (s *session) watch(ctx context.Context, observations chan<- observation) {
 	var shards lister
 	every := s.task.config.HeadEvery
 	for earlier := s.head; ; {
+		// Take the number and the time before any request, or a head from before a mark could answer that mark.
 		seen := observation{number: s.state.begun.Add(1), at: time.Now()}
 		seen.created, seen.err = s.server.Created(ctx, s.head, *s.tables.Load())
 		if seen.err == nil {
 			seen.shards, seen.err = s.listDue(ctx, &shards)
 		}
 		if seen.err == nil {
+			// Ask for the head last. All logged DDL that the tables reflect then lies before it, and is not mistaken for an unlogged change.
 			seen.head, seen.err = s.server.Look(ctx)
 		}
 		if seen.err == nil {
+			// Offsets of another server, or of a log that has gone back, could look as if the stream had already reached them.
 			seen.err, earlier = seen.head.Continues(earlier), seen.head
 		}
 
@@ -76,6 +79,7 @@ func (s *session) note(ctx context.Context, seen observation) error {
 
 	for _, found := range seen.shards {
 		found.before = seen.head.Offset
+		// Keep the older listing. If each new one replaced it, a stream that stays behind would never reach a listing to check.
 		if _, waits := s.listings[found.mapping]; !waits {
 			s.listings[found.mapping] = found
 		}
@@ -144,6 +148,7 @@ func (s *session) pass(ctx context.Context) error {
 		}
 	})
 
+	// Answer the marks only after the checks have logged their needs, or a barrier could pass over a table that was replaced.
 	s.state.drained.Store(seen.number)
 	s.tablesChecked = true
 	s.noteRead(seen.at)

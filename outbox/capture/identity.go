@@ -119,6 +119,7 @@ func (s *session) checkTables(ctx context.Context, seen observation) error {
 		return s.log(ctx, s.last, otherForm, slices.Collect(maps.Keys(otherForm)))
 	}
 
+	// The new identities share a command with the needs. If they were logged first, a crash could hide the replacement for good.
 	if err := s.log(ctx, s.last, needs, slices.Collect(maps.Keys(needs))); err != nil {
 		return err
 	}
@@ -160,6 +161,7 @@ const verifiedWithin = 5 * time.Second
 // extendVerified makes a series of migrations count as one. No table can be checked before the series has ended, which takes a while
 // if it alters hundreds of shards.
 func (s *session) extendVerified() {
+	// An expired check is not revived, or a harmless migration could hide a restore from the time when nobody was watching.
 	if time.Since(s.verifiedAt) <= verifiedWithin {
 		s.verifiedAt = time.Now()
 	}

@@ -25,6 +25,7 @@ func (s *session) deliverImages(ctx context.Context, b binlog.Batch, rows []fsm.
 		}
 	}
 
+	// Images count as read when the log ended at or before this offset. With the present time, they could overwrite newer values.
 	rest, outdated := s.task.DeliverImages(ctx, rows, images, s.asOf(b.Offset))
 	if !outdated || len(b.Keys) == fsm.EventsBatchMax { // after a full batch, the next one would not reach the end either
 		return rest

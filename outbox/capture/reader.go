@@ -93,6 +93,7 @@ func (r *reader) run(ctx context.Context) {
 
 // step runs one session, or waits until there may be something to do.
 func (r *reader) step(ctx context.Context) error {
+	// Take the number before reading the state, or an idle reader could answer a mark that was taken after a mapping was added.
 	number := r.state.begun.Add(1)
 	assigned := r.currentAssignment()
 	marked := r.state.marked

@@ -73,6 +73,8 @@ func (s *session) remove(ctx context.Context, keys []binlog.Key) (others, rest [
 			name = row.Mapping
 			repeats = s.rules[name].Spec().RepeatAfter() > 0
 		}
+
+		// An application that has read the old row may still store it after this invalidation. The repeat removes that stale value.
 		if repeats {
 			s.removed.add(row)
 		}

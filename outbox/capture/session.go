@@ -50,7 +50,7 @@ type session struct {
 
 	ends []end // of the log, oldest first; see asOf
 
-	lookupsAfter time.Time // see lookupsRest
+	lookupsAfter time.Time // until then, children are left to the fan-outs because a lookup has failed
 }
 
 func (r *reader) session(ctx context.Context, assigned assignment) (err error) {
@@ -130,6 +130,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 		}
 	})
 
+	// Take the time before the request. With a later time, a row image could overwrite a newer value that was read in between.
 	asked := time.Now()
 	if s.head, err = s.server.Look(ctx); err != nil {
 		return err
@@ -184,6 +185,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 	first := s.stream.Take()
 	s.setDependencies(first.Dependencies)
 
+	// The stream reports no change from before its position. A cache that may have missed one stays stale unless it is reconciled.
 	begun := map[string]binlog.Cause{}
 	for name, m := range s.assignment.mappings {
 		switch {
@@ -203,6 +205,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 	}
 
 	s.last = first
+	// Forget the gap only after its needs are logged, so that the next session still requests them if this one has failed above.
 	s.gapReason = ""
 	s.followed = map[string]string{}
 	for name, m := range s.assignment.mappings {
@@ -286,6 +289,7 @@ func (s *session) processBatch(ctx context.Context) error {
 		return err
 	}
 
+	// The state must list a new shard before its rows are delivered, or a delivery would not look for them there (C7).
 	if err := s.followShards(ctx, b); err != nil {
 		return err
 	}
@@ -312,6 +316,8 @@ func (s *session) processBatch(ctx context.Context) error {
 	if len(identify) > 0 {
 		s.unidentified = nil
 	}
+
+	// Advance only after the batch is logged. After a failure, the next session would otherwise decode earlier rows with later columns.
 	s.schema.Advance(b)
 	if b.Position == s.anchoredPosition {
 		s.stream.Stored(ctx, b)
@@ -322,6 +328,7 @@ func (s *session) processBatch(ctx context.Context) error {
 	}
 
 	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time, Unfinished: b.Unfinished}
+	// Report progress last, or a barrier could pass while a change of this batch is neither in Redis nor an event.
 	if err := s.reportProgress(ctx, b); err != nil {
 		return err
 	}
@@ -348,6 +355,7 @@ func (s *session) reportProgress(ctx context.Context, b binlog.Batch) error {
 		s.releaseHeld()
 	}
 
+	// A table may have been restored outside the binary log while nobody was reading, so the offset alone must not let a barrier pass.
 	if s.tablesChecked {
 		s.tail.reach(b.Offset)
 	}
@@ -408,6 +416,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		c.Tables = append(c.Tables, t)
 	}
 
+	// The removed rows go into the same command as the position. Otherwise the next leader would never invalidate them a second time.
 	c.Removed = s.removed.packs()
 	s.addRevisions(&c)
 	if err := s.proposeUntilAccepted(ctx, &c); err != nil {
@@ -507,6 +516,7 @@ func (s *session) proposeUntilAccepted(ctx context.Context, c *fsm.CaptureChange
 // dropStuckEvents leaves out the events of stuck mappings, and requests a reconciliation of those mappings instead.
 func (s *session) dropStuckEvents(ctx context.Context, c *fsm.CaptureChanges) error {
 	kept, marks := s.valve.Sift(c.Events)
+	// Log the needs before the position passes the dropped events, or a leader that dies in between would leave their keys stale.
 	for _, mark := range marks {
 		result, err := s.propose(ctx, mark)
 		if err != nil {

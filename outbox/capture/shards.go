@@ -192,6 +192,7 @@ func (s *session) checkListings(ctx context.Context) (err error) {
 
 		maps.DeleteFunc(s.described[name], func(_ string, at time.Time) bool { return at.Before(found.at) })
 		if len(logged) > 0 {
+			// The stream still has the former shards and their columns, so it could misread their rows if it went on.
 			s.schema.Forget(s.head, s.server, logged)
 			err = errRestartSession
 		}
@@ -251,7 +252,8 @@ func (s *session) describe(ctx context.Context, name string, read []binlog.Shard
 
 		// The state ignores New unless it lacks the shard, which an earlier change of this batch may have dropped.
 		x.New = true
-		if change.Need == "" && existed && time.Since(s.verifiedAt) > verifiedWithin { // see needsOf
+		// Harmless DDL can give a shard a new time of creation, which would hide an unlogged restore since the last check.
+		if change.Need == "" && existed && time.Since(s.verifiedAt) > verifiedWithin {
 			change.Need = "was altered while the reader of the binary log was behind"
 		}
 		changes = append(changes, fsm.ShardChange{Shard: x, Gone: change.Gone, Need: s.cause(name, x, change.Need),

@@ -32,6 +32,7 @@ func (t *Task) ReadAsOf(source string, m fsm.Mapping) (asOf time.Time, stuck boo
 	}
 
 	p.update(func() {
+		// A session for another revision may follow other tables or name other keys, so its progress proves nothing for this revision.
 		if p.readFor[m.Name] == m.Revision {
 			asOf = p.readAsOf
 			if earlier, isHeld := p.heldAt[m.Name]; isHeld {
@@ -65,6 +66,7 @@ func (s *session) newTail() *tail {
 		revisions[name] = m.Revision
 	}
 
+	// Reset the time together with the revisions, or a new revision would get credit for what the former session has read.
 	s.state.update(func() {
 		s.state.readFor = revisions
 		s.state.readAsOf = time.Time{}
@@ -97,6 +99,7 @@ func (s *session) holdDoubted(b binlog.Batch) {
 
 	s.state.update(func() {
 		for _, name := range held {
+			// Keep the first time. readAsOf goes on rising for the other mappings, past rows of this one that may have been misread.
 			if _, isHeld := s.state.heldAt[name]; !isHeld {
 				s.state.heldAt[name] = s.state.readAsOf
 			}
@@ -141,6 +144,7 @@ func (s *session) askForEnds(ctx context.Context) {
 		}
 
 		reached := s.tail.offset()
+		// Take the time before the request, because a commit that is confirmed while the response travels may lie after the offset.
 		asked := time.Now()
 		offset, err := s.server.End(ctx, s.head)
 		if err != nil || offset.Before(reached) { // another server may have answered, which an observation finds out

@@ -32,6 +32,7 @@ func (w *targetWatch) advanceMarkers(ctx context.Context) {
 	now := stamp{run: w.run, after: time.Since(w.began)}
 	w.task.Log.View(func(s *fsm.State) { now.revision = lastWritten(s) })
 	id, err := w.target.Identity(ctx)
+	// A server that was restarted or replaced since the last look may lack writes, and a new marker would hide that from the next leader.
 	if err != nil || describe(id) != describe(w.previous) {
 		return
 	}

@@ -33,6 +33,7 @@ type sourceWatch struct {
 }
 
 func (w *sourceWatch) look(ctx context.Context) {
+	// Ask capture before the server. Otherwise its progress after a restart could count as a position from before that restart.
 	captured := w.task.CapturedSince != nil && w.task.CapturedSince(w.name, w.lifeSeen)
 	caughtUp := w.notePause()
 
@@ -75,6 +76,7 @@ func (w *sourceWatch) look(ctx context.Context) {
 		return
 	}
 
+	// Store the new identity only with the needs or after them. If this leader dies earlier, the next one notices the change again.
 	if !w.task.observe(ctx, known, now.Server, cause) || !w.task.observe(ctx, life, now.Life, "") {
 		return
 	}
@@ -90,8 +92,11 @@ func (w *sourceWatch) look(ctx context.Context) {
 		w.lifeSeen = time.Now()
 		w.captured = false
 	}
+
+	// Replace the history only after a loss is logged, or a retry would compare the server with itself and find nothing missing.
 	w.last, w.asked = &now, asked
 
+	// Barriers wait for this report, so it comes last. Otherwise one could pass before the lost commits have caused a repair.
 	if seen, ok := w.sighting(call, now.Server, asked); ok {
 		w.task.saw(fsm.ServerSource, w.name, seen)
 	}

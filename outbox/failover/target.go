@@ -68,6 +68,7 @@ func (w *targetWatch) look(ctx context.Context) {
 	w.markers = nil // nothing is published after a look that has failed
 	known, used := w.task.named(fsm.ServerTarget, w.name)
 	markerRecord, _ := w.task.named(fsm.ServerTarget, w.name+markersSuffix)
+	// Make the stamp before asking Redis. A later stamp could cover writes that Redis has lost after its response.
 	now := stamp{run: w.run, after: asked.Sub(w.began)}
 	w.task.Log.View(func(s *fsm.State) { now.revision = lastWritten(s) })
 
@@ -89,6 +90,8 @@ func (w *targetWatch) look(ctx context.Context) {
 		last.Silent = moving.Error() + "; if that migration was interrupted, redis-cli --cluster fix ends it"
 		w.task.saw(fsm.ServerTarget, w.name, last)
 	}
+
+	// Without the markers a flush would go unnoticed, so a failed read must not count as a response that lets barriers pass.
 	if err != nil && !errors.Is(err, rediscache.ErrDenied) {
 		return
 	}
@@ -102,6 +105,7 @@ func (w *targetWatch) look(ctx context.Context) {
 	seen.written = w.writtenBeforeRestart(id)
 	w.task.noteHeadroom(w.name, id)
 	lost := w.lossOf(seen)
+	// Stop unless the loss is logged. New markers would erase its evidence, and barriers would pass over the stale keys.
 	if !w.repair(ctx, known, id, lost) {
 		return
 	}

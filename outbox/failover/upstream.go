@@ -74,6 +74,7 @@ func (w *sourceWatch) sighting(ctx context.Context, server string, asked time.Ti
 
 	known, _ := w.task.named(fsm.ServerSource, w.name+replicaSuffix)
 	record := w.upstream.update(parseReplicaRecord(known.Identity), server, now)
+	// Log that the server replicates before a barrier relies on it, or the next leader could take a broken replica for a promoted one.
 	if !w.task.observe(ctx, known, record.String(), "") {
 		return s, false
 	}
@@ -144,6 +145,7 @@ func (w *upstreamWatch) follow(source string, now upstreamLook) Sighting {
 	case w.waiting == nil:
 		w.waiting = &now
 	case now.HasApplied(w.waiting.Upstream):
+		// Only the changes of the earlier look are applied. With the present time, a barrier would pass changes that are still in the relay log.
 		w.applied = w.waiting.asked
 		w.waiting = &now
 	}

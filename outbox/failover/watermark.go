@@ -52,6 +52,7 @@ type reading struct {
 
 // noteClocks adds a reading. The consequences of a loss must have been logged before.
 func (w *watermarks) noteClocks(asked time.Time, id rediscache.Identity, lost bool) {
+	// Without earlier readings, a barrier from before the loss yields no watermark. It would vouch for writes that are gone.
 	if lost {
 		w.readings = nil
 	}
@@ -80,6 +81,8 @@ func (w *watermarks) clockBefore(moment time.Time, runID string) int64 {
 		if !read {
 			return 0
 		}
+
+		// Count from the response, not the request. Otherwise the round trip could put the watermark later than the moment.
 		return time.UnixMilli(clockMs).Add(moment.Sub(r.to)).UnixMilli()
 	}
 	return min(estimate(w.readings[earlier-1]), estimate(w.readings[len(w.readings)-1])) // the clock may have been set back since

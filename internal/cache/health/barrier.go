@@ -84,6 +84,8 @@ func (t *Task) follow(f *Facts, b *barrier, obstacle *finding) *finding {
 		if found := t.unlogged(f, b); found != nil {
 			return found
 		}
+
+		// Take these times only now. An earlier commit can become an event long after the barrier's moment, and must still be awaited.
 		b.logged = time.Now()
 		b.loggedMs = f.State.Now()
 	}
@@ -102,6 +104,7 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 		return t.childrenUnlogged(f, b)
 	}
 
+	// A transaction may have committed before the barrier while its events are still prepared, and so not yet among the pending ones.
 	f.State.AllPrepared(0, func(p fsm.Prepared) bool {
 		earlier := p.ID <= b.prepared
 		if earlier && f.hasEventsIn(p) {
@@ -117,6 +120,7 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 // childrenUnlogged goes on with unlogged for a cache with parents. It waits until their children have been looked up. A lookup misses
 // a child that has left its parent meanwhile, and that child's own change may lie after the marks. So the source is then read again.
 func (t *Task) childrenUnlogged(f *Facts, b *barrier) *finding {
+	// Take the token only after the sources are read, or the fan-out of an earlier change could get a later token and not be awaited.
 	if b.read == 0 {
 		b.read = f.State.Token()
 	}
@@ -144,6 +148,7 @@ func (t *Task) fanningOut(f *Facts, fanOut fsm.FanOut) *finding {
 // unread returns why a change of one source from before a barrier may not have been read yet.
 func (t *Task) unread(f *Facts, b *barrier, of *mark) *finding {
 	source := t.Servers.Seen(fsm.ServerSource, of.source)
+	// Reading up to the mark is not enough: a server may have lost data, which is only noticed and logged when it responds.
 	if found := t.unanswered(f, b, of.source, source); found != nil {
 		return found
 	}

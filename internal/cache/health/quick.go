@@ -47,6 +47,7 @@ func (t *Task) newQuickBarrier(m fsm.Mapping, moment time.Time) *quickBarrier {
 // advanceQuick moves a quick barrier, and ends it if it has passed or cannot pass soon.
 func (t *Task) advanceQuick(f *Facts, b *quickBarrier) {
 	obstacles := f.obstacles(Repair{})
+	// Remember wrong keys from any step. Their repair may be enqueued after the events that this barrier awaits, and still be pending.
 	b.wrong = cmp.Or(b.wrong, obstacles.wrongKeys)
 	b.waitsOn = cmp.Or(t.follow(f, &b.barrier, obstacles.blocking()), b.wrong, obstacles.first())
 	b.ended = b.waitsOn == nil || !b.waitsOn.brief

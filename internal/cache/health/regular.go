@@ -71,11 +71,13 @@ func (t *Task) advance(v view, m fsm.Mapping, b *barrier) bool {
 	all.idle = f.Claim.Stopped && f.Claim.Restored
 
 	obstacles := f.obstacles(Repair{})
+	// The missed changes may be older than the barriers that have passed, so those no longer show that the cache was current.
 	if obstacles.missed != nil && !obstacles.missed.onlyLater {
 		all.delivered = time.Time{}
 		all.withdraw()
 	}
 	if obstacles.wrongKeys != nil {
+		// The barrier does not await the repair of these keys, so it must not make the cache current even if the finding is gone by then.
 		b.wrong = obstacles.wrongKeys
 		all.withdraw()
 	}

@@ -130,6 +130,7 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 		return Repair{}
 	}
 
+	// A reader that still has an old row could store it after the scan has passed its key, and that key would stay stale.
 	begin, early := f.readersAreGone(need)
 	if !begin {
 		return Repair{}
@@ -162,6 +163,7 @@ func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
 
 	invalidates := f.Spec.Mode == mapping.Invalidate && removesUnchecked(need)
 	onlyCompares := isOnlyFill(need) && !invalidates
+	// Count from the latest cause, because a transaction that began after the first one may still read rows from before the latest.
 	latest := max(need.Since, need.Latest)
 	if f.Spec.RepeatAfter() == 0 || onlyCompares || f.Horizon.Earlier > latest {
 		return true, false

@@ -164,6 +164,7 @@ func (r *rounds) moveAll(v view) {
 // begin begins the round of the callers that have arrived.
 func (r *rounds) begin(v view) {
 	type reader struct{ source, way string }
+	// The moment follows the arrival of all these callers. With the moment of an earlier round, a barrier could miss their commits.
 	moment := time.Now()
 	shared := make(map[string]*quickBarrier, len(r.arrived[0].caches))
 	hurried := map[reader]bool{}

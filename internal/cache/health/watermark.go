@@ -65,6 +65,7 @@ func (t *Task) freshness(v view) map[string][]Freshness {
 // the present time of that clock. Within a revision, a watermark falls only if the clock was set back.
 func (f Freshness) Watermark(stored api.Watermark, asOfMs, nowMs int64) api.Watermark {
 	next := api.Watermark{Revision: f.Revision, AsOfMs: asOfMs}
+	// A watermark of another revision vouches for other values. One from the future would vouch for changes that are not delivered yet.
 	if stored.Revision == f.Revision && stored.AsOfMs <= nowMs {
 		next.AsOfMs = max(asOfMs, stored.AsOfMs)
 		next.SinceMs = stored.SinceMs
