@@ -24,7 +24,8 @@ import (
 // while it has a backlog, and describes them together. Meanwhile the offset of its batches stands still, so that no barrier passes.
 //
 // If the description differs, a statement further on in the log may explain that. The stream therefore reads on to where the log ended
-// at the description, and no barrier of its caches passes meanwhile. A difference that no statement has explained by then causes a reconciliation.
+// at the description, and no barrier of its caches passes meanwhile. A difference that no statement has explained by then
+// causes a reconciliation.
 
 // confirmWithin limits how long tables are collected.
 const confirmWithin = 50 * time.Millisecond

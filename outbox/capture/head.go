@@ -123,6 +123,13 @@ func (s *session) pass(ctx context.Context) error {
 		return nil
 	}
 
+	// Of the listings that the stream has reached, the newest counts. An older one may be from before a shard was replaced.
+	for _, reached := range s.waiting[:n] {
+		for _, found := range reached.shards {
+			s.listings[found.mapping] = found
+		}
+	}
+
 	seen := s.waiting[n-1]
 	s.waiting = s.waiting[n:]
 

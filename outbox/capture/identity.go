@@ -160,11 +160,36 @@ const verifiedWithin = 5 * time.Second
 
 // extendVerified makes a series of migrations count as one. No table can be checked before the series has ended, which takes a while
 // if it alters hundreds of shards.
-func (s *session) extendVerified() {
+func (s *session) extendVerified(b binlog.Batch) {
+	// If a table was replaced outside the log during the series, a later migration of it must not count as harmless.
+	for _, seen := range s.waiting {
+		if seen.number > s.compared && !b.Offset.Before(seen.head.Offset) {
+			s.compared = seen.number
+			if s.showsReplacement(seen, b.Doubted) {
+				s.verifiedAt = time.Time{}
+			}
+		}
+	}
+
 	// An expired check is not revived, or a harmless migration could hide a restore from the time when nobody was watching.
 	if time.Since(s.verifiedAt) <= verifiedWithin {
 		s.verifiedAt = time.Now()
 	}
+}
+
+// showsReplacement reports whether an observation that the stream has reached has a new table which no statement explains.
+func (s *session) showsReplacement(seen observation, doubted []string) bool {
+	for name, m := range s.assignment.mappings {
+		_, isMigrated := s.unidentified[name]
+		isExplained := isMigrated || slices.Contains(doubted, name) || !seen.at.After(s.identified[name])
+		was, is := parseIdentity(m.Captured), s.identity(seen.created, m)
+		if !isExplained && was.server == is.server && was.table != is.table {
+			return true
+		}
+	}
+	return slices.ContainsFunc(seen.shards, func(found listing) bool {
+		return !slices.Contains(doubted, found.mapping) && len(s.differences(found)) > 0
+	})
 }
 
 // needsOf returns the needs of a batch. A statement that changes no value causes none, but it gives its table a new time of

@@ -43,6 +43,7 @@ type session struct {
 	warnedOfPurge bool
 	tablesChecked bool   // it has passed an observation, or continues a session that just had
 	screened      uint32 // the number of the last observation that holdDoubted has looked at
+	compared      uint32 // the number of the last observation that extendVerified has looked at
 
 	delivered bool // rows after the logged position were delivered without events
 	removed   removed
@@ -167,7 +168,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 	}
 
 	// Listing hundreds of shards takes long, and barriers should not wait for that whenever somebody adds a cache.
-	s.tablesChecked = s.endedStream != nil && time.Since(s.verifiedAt) < 2*s.task.config.HeadEvery
+	s.tablesChecked = s.endedStream != nil && !s.holdsBarriers() && time.Since(s.verifiedAt) < 2*s.task.config.HeadEvery
 	request.After = s.endedStream
 	request.Unwatched = s.loggedPosition == "" // this is the first session of the term
 	if err := s.beginShards(ctx, &request, gap != ""); err != nil {
@@ -346,7 +347,7 @@ func (s *session) processBatch(ctx context.Context) error {
 // the barriers of the mappings that have such rows.
 func (s *session) reportProgress(ctx context.Context, b binlog.Batch) error {
 	if b.Unsettled {
-		s.extendVerified()
+		s.extendVerified(b)
 		s.holdDoubted(b)
 	} else {
 		if err := s.pass(ctx); err != nil {

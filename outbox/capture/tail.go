@@ -122,8 +122,18 @@ func (s *session) changedIn(seen observation) (names []string) {
 	return names
 }
 
+func (s *session) holdsBarriers() (holds bool) {
+	s.state.update(func() { holds = len(s.state.heldAt) > 0 })
+	return holds
+}
+
 // releaseHeld ends the wait of those mappings, whose needs are logged by now.
 func (s *session) releaseHeld() {
+	// The observation for which a mapping was held has not been checked yet.
+	if len(s.waiting) > 0 && s.waiting[0].number <= s.screened {
+		return
+	}
+
 	released := false
 	s.state.update(func() {
 		released = len(s.state.heldAt) > 0
