@@ -97,7 +97,10 @@ func (x *targetTurn) run(ctx context.Context) error {
 		return took, err
 	}
 
-	if err := errors.Join(x.measure("backfill", backfill), x.measure("update", update), x.expect(ctx, status, x.rows)); err != nil {
+	if err := x.measure("backfill", backfill); err != nil {
+		return err
+	}
+	if err := errors.Join(x.measure("update", update), x.expect(ctx, status, x.rows)); err != nil {
 		return err
 	}
 	if err := x.adoptKeys(ctx); err != nil {

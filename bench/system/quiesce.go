@@ -60,7 +60,11 @@ type Quiesce struct {
 // the cluster has a key, in the environment.
 func StartQuiesce(t harness.T, o harness.Options) *Quiesce {
 	t.Helper()
-	o.Prompt, o.Settings = true, map[string]string{"log_level": "warn"}
+	settings := map[string]string{"log_level": "warn"}
+	for name, value := range o.Settings {
+		settings[name] = value
+	}
+	o.Prompt, o.Settings = true, settings
 	q := &Quiesce{harness.New(t, o), t}
 	for _, n := range q.Nodes {
 		n.Env = []string{profileEnv + "=" + profileOf(n)}
