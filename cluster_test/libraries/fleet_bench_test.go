@@ -212,9 +212,18 @@ func BenchmarkFleet(b *testing.B) {
 				}
 				confirmed[id].Add(1)
 			}
-			if kind != "uncached" {
-				atRate(fleetKeys, time.Millisecond, func(id int) time.Duration { return read(id, id) })
+
+			// The warm-up has no fixed rate, because a busy machine cannot keep up with 1,000 misses a second.
+			const warmers = 4 * fleetSize
+			var warming sync.WaitGroup
+			for first := range warmers {
+				warming.Go(func() {
+					for id := first; id < fleetKeys; id += warmers {
+						read(id, id)
+					}
+				})
 			}
+			warming.Wait()
 
 			for b.Loop() {
 				f.loads.Store(0)
