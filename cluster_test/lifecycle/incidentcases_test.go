@@ -59,7 +59,7 @@ func incidents() []incident {
 			return nil
 		}},
 		{name: "MySQL has too many connections", server: "source", says: "raise max_connections", quotes: "1040", quiet: true, cause: useUpConnections},
-		{name: "MySQL hangs", server: "source", says: "MySQL does not", quiet: true, cause: func(s *scene) func() {
+		{name: "MySQL hangs", server: "source", says: "whether MySQL hangs", quiet: true, cause: func(s *scene) func() {
 			s.pair.FreezeMySQL()
 			return s.pair.ThawMySQL
 		}},

@@ -47,7 +47,9 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	}
 
 	for _, p := range open {
-		w.Children = append(w.Children, Reconciliation(p))
+		if c.Incident == nil { // otherwise it waits for the same server, and would give other advice
+			w.Children = append(w.Children, Reconciliation(p))
+		}
 	}
 	if last := c.Compared; last != nil && !Reassures(c, last.Different) {
 		w.Children = append(w.Children, api.Why{Text: fmt.Sprintf("Its last comparison is reconciliation %d: %s.", last.Reconciliation, compared(*last)),

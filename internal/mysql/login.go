@@ -57,7 +57,7 @@ func (e explainer) Connect(ctx context.Context) (driver.Conn, error) {
 		text, lasting = fmt.Sprintf("MySQL offers no TLS, which %s or a tls setting asks for; turn it on at the server, "+
 			"or write ssl-mode=DISABLED in place of all that asks for it", e.setting), true
 	case text == "" && ctx.Err() == nil && isNoGreeting(err):
-		text = fmt.Sprintf("the server at the address in %s does not answer as MySQL does; check the port", e.setting)
+		text = fmt.Sprintf("the server at the address in %s does not answer as MySQL does; check the port, and whether MySQL hangs", e.setting)
 	case text == "":
 		return nil, err
 	}

@@ -29,8 +29,9 @@ const (
 	clusterText   = "the Redis in %s is a cluster; begin its address with redis+cluster://, or with rediss+cluster:// for TLS"
 	crossSlotText = "the Redis in %s is sharded, and refuses commands with keys of several slots (CROSSSLOT); " +
 		"begin its address with redis+cluster://, for which a database of Redis Enterprise needs the OSS Cluster API"
-	sentinelText  = "Sentinel refuses the login; set sentinel_password in %s, because Sentinel does not get the password of Redis"
-	closedText    = "Redis has closed the connection; if it always does, %s may name a proxy such as twemproxy, which cannot be used"
+	sentinelText = "Sentinel refuses the login; set sentinel_password in %s, because Sentinel does not get the password of Redis"
+	closedText   = "Redis has closed the connection; if it always does, it may have reached maxclients, " +
+		"or %s may name a proxy such as twemproxy, which cannot be used"
 	closedTLSHint = ", or a server that needs TLS, whose address begins with rediss://"
 )
 
