@@ -4,6 +4,8 @@ package httpapi
 // see docs/README.md. The key Schema.field takes precedence over field.
 var words = map[string]string{
 	"Audit.entries":           "Audit entries, newest first",
+	"Incident.kind":           "Whether the server is a source (MySQL) or a target (Redis)",
+	"OutdatedToken.requests":  "How many requests had such a secret",
 	"address":                 "Address of the instance, for display only",
 	"age_ms":                  "Time since it was created",
 	"all":                     "Whether to include everything",

@@ -224,6 +224,9 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	}
 
 	w := api.Why{Text: fmt.Sprintf("%s is %d %% done: %s so far.", name, min(99, int(p.Percent)), result), SinceMs: max(1, p.AgeMs)}
+	if p.Counts.Rows == 0 && Differences(p) == 0 { // "0 differences" would sound like a result
+		w.Text = name + " has not compared a row yet."
+	}
 	if p.Phase == api.ReconciliationPhaseKeys {
 		w.Text = fmt.Sprintf("%s is looking for keys without a row: %s so far.", name, result)
 	}

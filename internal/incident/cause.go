@@ -40,10 +40,10 @@ var causesByClass = []struct {
 	cause string
 }{
 	{mysql.ErrTooSlow, "MySQL takes too long for a statement; check its load"},
-	{mysql.ErrUnreachable, "MySQL does not respond; check the server and the network"},
+	{mysql.ErrUnreachable, "MySQL does not respond; check the network, and whether MySQL hangs"},
 	{mysql.ErrDenied, "MySQL denies the account a privilege that it needs; grant it"},
 	{mysql.ErrNotPrimary, "MySQL is read-only or a replica; point the source at the primary, or turn read_only off"},
-	{rediscache.ErrUnreachable, "Redis does not respond; check the server and the network"},
+	{rediscache.ErrUnreachable, "Redis does not respond; check the network, and whether Redis hangs"},
 	{rediscache.ErrNotPrimary, "Redis is not the primary of these keys; point the target at the primary"},
 	{rediscache.ErrSnooze, "Redis is temporarily unavailable"},
 	{rediscache.ErrOutOfMemory, "Redis is out of memory; raise its maxmemory"},
@@ -78,7 +78,7 @@ func Cause(kind fsm.ServerKind, err error) string {
 		product = "Redis"
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return product + " does not respond; check the server and the network"
+		return product + " does not respond; check the network, and whether " + product + " hangs"
 	}
 	return product + " returns an unexpected error"
 }
