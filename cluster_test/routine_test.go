@@ -76,6 +76,7 @@ func TestHangup_ClusterGainsAndChangesItsServersWithoutARestart(t *testing.T) {
 	hangUp(c, map[string]string{"targets": "{cache: {adr: x}}"}, "targets.cache.adr: unknown setting; did you mean addr?")
 	follows(first, 2)
 	c.Shell().Run(t, "quiesce why").Want(t, 0, "could not reload its configuration", "did you mean addr?")
+	c.Shell().Run(t, "quiesce status -o json").Want(t, 0, `"notices"`) // as a warning, it would fail the check of a rolling restart
 
 	next := services.OwnRedis(t)
 	hangUp(c, map[string]string{"targets": fmt.Sprintf("{cache: {addr: %q}}", next.Addr), "webhooks": fmt.Sprintf("[{url: %q, lag: 1s}]", hook.URL)},

@@ -127,7 +127,7 @@ func writeCluster(w io.Writer, cluster api.Cluster) {
 	for _, n := range cluster.Asking {
 		fmt.Fprintf(w, "\nnode %s at %s asks to be admitted: quiesce node admit %s\n", plain(n.ID), plain(n.PeerAddr), argument(n.ID))
 	}
-	for _, warning := range cluster.Warnings {
+	for _, warning := range slices.Concat(cluster.Warnings, cluster.Notices) {
 		fmt.Fprintf(w, "\n%s\n", warning)
 	}
 	if notes := explain.LastBackups(cluster.Nodes); len(notes) > 0 {

@@ -44,7 +44,7 @@ func Cluster(c api.Cluster) api.Why {
 	for _, n := range c.Asking {
 		causes = append(causes, api.Why{Text: fmt.Sprintf("%s at %s asks to be admitted.", n.ID, n.PeerAddr), Next: "quiesce node admit " + argument(n.ID)})
 	}
-	for _, warning := range c.Warnings {
+	for _, warning := range slices.Concat(c.Warnings, c.Notices) {
 		causes = append(causes, api.Why{Text: sentence(warning)})
 	}
 	causes = slices.Concat(causes, OutdatedTokens(c.OutdatedTokens), Disks(c.Nodes), Upgrade(c))

@@ -97,7 +97,7 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 		HTTPAddr: n.listener.Addr().String(), Version: n.version,
 		ElectionTimeout: n.cfg.ElectionTimeout, StoreLimit: n.cfg.DiskTimeout, MinVoters: n.cfg.MinVoters, OnFatal: fatal, Logger: n.log,
 		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false), Probe: n.prober.Probe, Backups: n.backupStatus,
-		Warnings: n.warnings, Strained: n.overload.Strained,
+		Warnings: n.warnings, Notices: n.reloadNotices, Strained: n.overload.Strained,
 	}
 	if n.security.file != nil {
 		rc.Keys = func() []string { return n.security.file.Ring().Short() }
@@ -110,7 +110,7 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 
 // warnings returns what is wrong with this process, for the status of the cluster.
 func (n *Node) warnings() []string {
-	all := []string{n.overload.Warning(n.cfg.NodeID), logSinkOf(n.log).warning(n.cfg.NodeID), n.reloadWarning()}
+	all := []string{n.overload.Warning(n.cfg.NodeID), logSinkOf(n.log).warning(n.cfg.NodeID)}
 	return slices.DeleteFunc(all, func(warning string) bool { return warning == "" })
 }
 

@@ -50,15 +50,15 @@ func (n *Node) Reload(load func() (config.Config, error)) error {
 	return nil
 }
 
-// reloadWarning returns a sentence if the last reload has failed, because the sender of a signal gets no response.
-func (n *Node) reloadWarning() string {
+// reloadNotices returns a sentence if the last reload has failed, because the sender of a signal gets no response.
+func (n *Node) reloadNotices() []string {
 	const failureBytesMax = 400
 	failure := n.reloadFailure.Load()
 	if failure == nil {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("Node %s could not reload its configuration, and keeps its previous settings (%s). Correct the file, and reload again.",
-		n.cfg.NodeID, text.Clip(text.Escape(*failure), failureBytesMax))
+	return []string{fmt.Sprintf("Node %s could not reload its configuration, and keeps its previous settings (%s). Correct the file, and reload again.",
+		n.cfg.NodeID, text.Clip(text.Escape(*failure), failureBytesMax))}
 }
 
 func isReloadable(setting string) bool { return slices.Contains(reloadable, setting) }

@@ -78,6 +78,8 @@ type Config struct {
 
 	// Warnings returns what is wrong with this process, as sentences for the status. It must not block. It may be nil.
 	Warnings func() []string
+	// Notices is like Warnings, for what must not fail a health check.
+	Notices func() []string
 
 	// Strained reports whether this process is short of processor time. It may be nil.
 	Strained func() bool

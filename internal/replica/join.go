@@ -342,6 +342,9 @@ const (
 func (r *Replica) ownStatus() statusAnswer {
 	a := statusAnswer{Term: r.raft.CurrentTerm(), LastIndex: r.raft.LastIndex(), Version: r.cfg.Version, Warnings: r.ownWarnings()}
 	a.Disk, a.DiskFree = r.Disk()
+	if r.cfg.Notices != nil {
+		a.Notices = r.cfg.Notices()
+	}
 	if r.cfg.Keys != nil {
 		a.Keys = r.cfg.Keys()
 	}

@@ -88,6 +88,7 @@ type statusAnswer struct {
 
 	Backups  *BackupStatus `json:"backups,omitempty"`
 	Warnings []string      `json:"warnings,omitempty"`
+	Notices  []string      `json:"notices,omitempty"`
 }
 
 type stopRequest struct {

@@ -26,6 +26,7 @@ type Status struct {
 	Nodes            []NodeStatus
 	Asking           []Peer   // nodes that ask to be admitted and are not expected; only the leader knows them
 	Warnings         []string // differences between this node's configuration and the cluster, and the warnings of all nodes
+	Notices          []string // those of all nodes
 
 	Level      int      // that the cluster uses; below fsm.Level, an upgrade is not finished
 	OlderNodes []string // that must be upgraded before it can be finished
@@ -47,6 +48,7 @@ type NodeStatus struct {
 
 	Backups  *BackupStatus // nil if the node does not report them
 	Warnings []string      // what is wrong with the node, although it runs
+	Notices  []string      // what needs attention, but must not fail a health check
 }
 
 // BackupStatus describes a node's automatic backups. It has the fields of api.NodeBackups, which explains them. Times are
@@ -90,6 +92,7 @@ func (r *Replica) Status(ctx context.Context) Status {
 	st.Warnings, _ = r.reality.get()
 	for _, n := range st.Nodes {
 		st.Warnings = append(st.Warnings, n.Warnings...)
+		st.Notices = append(st.Notices, n.Notices...)
 	}
 	st.Level = r.levels().inUse
 	for _, n := range r.olderNodes(fsm.Level) {
@@ -131,7 +134,7 @@ func (r *Replica) examine(ctx context.Context, n *NodeStatus, leaving bool) {
 	}
 	n.Applied, n.Digest, n.Version, n.Keys = answer.Applied, answer.Digest, answer.Version, answer.Keys
 	n.Disk, n.DiskFree, n.Backups = answer.Disk, answer.DiskFree, answer.Backups
-	n.Warnings = answer.Warnings
+	n.Warnings, n.Notices = answer.Warnings, answer.Notices
 }
 
 func tolerance(nodes []NodeStatus) int {
