@@ -25,6 +25,7 @@ type job struct {
 	shared     bool      // other callers may join it
 	needsExtra bool      // it runs only with a slot of the extra loads
 	inline     bool      // it runs in its owner's goroutine, and ends with the owner's context
+	silence    error     // of Redis during its owner's lookup, or nil
 
 	values      *detached             // nil if it is inline
 	cancel      context.CancelFunc    // nil if it is inline, or has not started
@@ -72,6 +73,9 @@ func (r *reader) newJob(ctx context.Context, batch []*lookup) *job {
 	j.redisSilent = r.redisSilent
 	j.waitUntil = r.waitUntil
 	j.needsExtra = first.needsRefresh()
+	if isSilence(first.err) {
+		j.silence = first.err
+	}
 
 	// If loads that have a slot waited for other jobs, which may need a slot, all of them could wait for each other.
 	alone := r.alone || first.neverCached || r.cache.hasSlot(ctx) && !first.needsRefresh()

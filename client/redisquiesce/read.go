@@ -139,8 +139,14 @@ func (r *reader) lookUp(ctx context.Context, lookups []lookup, entries []entry) 
 		}
 	}
 
-	// For FetchAfter, only the script for leases can judge the value.
-	if first := &lookups[0]; !first.neverCached && first.after == 0 {
+	first := &lookups[0]
+	if silence := first.caller.silenceOf(r.cache); silence != nil {
+		// A loader does not have its callers' deadline, so another wait for Redis would use up the time that they have kept for MySQL.
+		for i := range lookups {
+			lookups[i].err = silence
+			lookups[i].uncached = len(lookups[i].tokens) > 0 // their versions are unknown
+		}
+	} else if !first.neverCached && first.after == 0 { // for FetchAfter, only the script for leases can judge the value
 		r.cache.resolve(ctx, lookups)
 	}
 

@@ -234,6 +234,14 @@ func (s *scope) warn(t *valueType, e *entry) {
 	}
 }
 
+// silenceOf returns the error with which the Redis of a cache has just failed to respond to the loader's caller, or nil. s may be nil.
+func (s *scope) silenceOf(c *Cache) error {
+	if s == nil || s.requests[0].job == nil || !c.sharesClientWith(s.cache) {
+		return nil
+	}
+	return s.requests[0].job.silence
+}
+
 // loads reports whether a key is among those of the scope.
 func (s *scope) loads(c *Cache, key string) bool {
 	return s.cache == c && slices.ContainsFunc(s.requests, func(req request) bool { return req.key == key })

@@ -239,10 +239,15 @@ func isFull(t *rediscache.Target, id rediscache.Identity) bool {
 
 // address returns where a source or a target of this configuration is.
 func (p *servers) address(kind fsm.ServerKind, name string) string {
-	if kind == fsm.ServerTarget {
-		return p.cfg.Targets[name].Where()
+	if kind != fsm.ServerTarget {
+		return p.sources[name].Where()
 	}
-	return p.sources[name].Where()
+
+	target := p.cfg.Targets[name]
+	if target.Kind == string(rediscache.Cluster) { // the failing server need not be among the configured ones
+		return "one of the servers in the Redis Cluster of " + strings.Join(target.Addrs, ",")
+	}
+	return target.Where()
 }
 
 // outboxView implements httpapi.Outbox.

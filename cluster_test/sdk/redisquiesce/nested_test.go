@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 type (
@@ -73,6 +74,26 @@ func TestNested_ValueIsInvalidatedWithEverythingThatItsLoaderHasRead(t *testing.
 				}
 			}
 		}
+	}
+}
+
+func TestNested_ReadDoesNotWaitAgainForAHangingRedis(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	cache := newCache(t, connect(t, server.Addr).client)
+	var source row
+	source.value.Store(7)
+	users := newCounters(t, cache, "user:{id}", source.load, redisquiesce.DependsOn("any:roles"))
+	pages := newCounters(t, cache, "page:{id}", newCounters(t, cache, "post:{id}", users.Get).Get)
+	wantCounter(t, pages, 7, "at first")
+
+	server.Freeze()
+	defer server.Thaw()
+	source.value.Store(8)
+	ctx, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond) // a third of it and one timeout of Redis are more
+	defer cancel()
+	if got, err := pages.Get(ctx, 1); got != 8 || err != nil {
+		t.Errorf("got %d and the error %v, want 8", got, err)
 	}
 }
 

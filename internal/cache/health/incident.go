@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
@@ -54,12 +55,20 @@ func (f *Facts) blameIncident(status *api.Cache) {
 		return
 	}
 
-	why := explain.IncidentCause(*cause)
+	// A status has one incident, but an operator who has fixed one server should not be surprised by the other.
+	incident := *cause
+	for _, other := range []*api.Incident{f.SourceIncident, f.TargetIncident} {
+		if other != nil && other != cause {
+			incident.Cause += fmt.Sprintf("; %s %s is failing too", other.Kind, other.Server)
+		}
+	}
+
+	why := explain.IncidentCause(incident)
 	if keepsSymptom && status.Why != "" {
 		why = status.Why + "; " + why
 	}
 
-	status.Incident = new(*cause)
+	status.Incident = &incident
 	status.Incident.Next = cmp.Or(cause.Next, f.checkCommand())
 	status.Why, status.Next = why, status.Incident.Next
 	status.Routine = false
