@@ -253,7 +253,7 @@ func (b *Batch) Close() {
 		switch {
 		case p == nil:
 		case b.target.keep(p):
-			b.parts[at] = &part{target: b.target, over: errClosed}
+			b.parts[at] = &part{target: b.target, layout: b.layout, over: errClosed}
 		default:
 			p.close()
 		}
