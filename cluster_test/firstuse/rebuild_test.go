@@ -53,8 +53,8 @@ func TestRebuiltDatabase_AccountThatCannotHealItIsReported(t *testing.T) {
 
 	u.rebuild()
 	const remedy = "CREATE TABLE IF NOT EXISTS `shop`.quiesce_marker"
-	u.want("quiesce apply -f shop.yaml --yes", 1, "cache orders", remedy)
-	u.want("quiesce cache status", 0, remedy)
+	u.want("quiesce apply -f shop.yaml --yes", 1, "orders", remedy) // if a spot check has just missed the table, the plan fails already
+	u.await("quiesce cache status", 0, remedy)
 	u.want("quiesce diff -f shop.yaml", 0, remedy)
 }
 
