@@ -40,10 +40,15 @@ func (p *reconciliation) rowSamplesMax() int {
 // seekOrphans prepares the comparer for keys without a row. Only an adopted cache has occasions.
 func (p *reconciliation) seekOrphans() {
 	occasion := orphan.Routine
+	var need fsm.Need
 	if p.isAdopted() {
-		p.log.View(func(s *fsm.State) { occasion = health.OccasionOf(s, p.logged) })
+		p.log.View(func(s *fsm.State) {
+			occasion = health.OccasionOf(s, p.logged)
+			need, _ = s.NeedOf(p.logged.Mapping)
+		})
 	}
 	p.comparer.SetOccasion(occasion)
+	p.comparer.SetValuesChanged(need.KeepsRows || need.Cause == fsm.CauseReactivated)
 }
 
 func (k *keyPhase) beginDeletions(parts Parts) {

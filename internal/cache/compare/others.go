@@ -29,7 +29,7 @@ func (c *Comparer) spareOthers(ctx context.Context, readings []*Reading) error {
 		switch {
 		case !r.lacksRow():
 		case slices.Contains(shared, r.Key):
-			r.Fate = orphan.Owned.Fate(c.occasion)
+			r.markForDeletion()
 		case others[r.Key]:
 			r.Result = Result{Verdict: mapping.Equal, Foreign: true, Values: r.Values}
 		}
@@ -40,7 +40,8 @@ func (c *Comparer) spareOthers(ctx context.Context, readings []*Reading) error {
 // sharedAndSuspect returns the keys that must be invalidated although another adopted cache has their row. That row shows that
 // they are a cache, but not that they are fresh: user:7 may still list the roles whose deletion from user_roles was missed.
 func (c *Comparer) sharedAndSuspect(ctx context.Context, keys []string) (shared []string, err error) {
-	if len(keys) == 0 || c.occasion != orphan.MissedChanges || c.AdoptedByOthers == nil {
+	mayBeStale := c.occasion == orphan.MissedChanges || c.valuesChanged
+	if len(keys) == 0 || !mayBeStale || c.AdoptedByOthers == nil {
 		return nil, nil
 	}
 

@@ -47,6 +47,12 @@ func (r *Result) Differs() bool { return r.Verdict.Differs() }
 // lacksRow reports whether Key has no row, and is either a difference or reported.
 func (r *Result) lacksRow() bool { return r.Orphan || r.Fate == orphan.Report }
 
+// markForDeletion makes a key without a row a difference that needs no approval.
+func (r *Result) markForDeletion() {
+	r.Verdict, r.Fate = mapping.Stale, orphan.Delete
+	r.Orphan, r.Foreign = true, false
+}
+
 // Held returns what the worst key holds.
 func (r *Result) Held() mapping.Actual { return r.Values[r.worst] }
 
@@ -76,15 +82,16 @@ type examiner interface {
 // rules compares values that have been read. It does no I/O.
 type rules struct {
 	examiner
-	digests      *mapping.Examiner // for values that Quiesce writes
-	mapping      *mapping.Mapping
-	fill         bool
-	absentIsMiss bool            // no key is missing
-	byMeaning    bool            // another program writes the cache, and may write keys that Quiesce would not
-	readable     *forms.Examiner // for the values of that program that can be read; nil if there are none
-	ofReaders    *forms.Examiner // nil unless both readers and Quiesce write the values
-	distrust     Distrust
-	occasion     orphan.Occasion
+	digests       *mapping.Examiner // for values that Quiesce writes
+	mapping       *mapping.Mapping
+	fill          bool
+	absentIsMiss  bool            // no key is missing
+	byMeaning     bool            // another program writes the cache, and may write keys that Quiesce would not
+	readable      *forms.Examiner // for the values of that program that can be read; nil if there are none
+	ofReaders     *forms.Examiner // nil unless both readers and Quiesce write the values
+	distrust      Distrust
+	occasion      orphan.Occasion
+	valuesChanged bool // see Comparer.SetValuesChanged
 
 	seed    maphash.Seed
 	claimed map[uint64]struct{} // hashes of the keys that were counted for earlier rows
