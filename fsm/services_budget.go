@@ -277,7 +277,8 @@ func (s *services) recordAvailable(service string) {
 // and the detection of the loss. If its replacement became available in that time, the two were counted together,
 // although they never were available together.
 func (s *services) recordSilence(v Instance, lastSign uint64) {
-	drainedWhileSilent := v.ProvesLife && v.Counted && v.From == InstanceReady && v.Failing == "" && v.GrantedAt > lastSign
+	tookPart := v.KillAt != 0 || v.Phase != "" // it has reported a signal or a phase, so it was alive after its last keepalive
+	drainedWhileSilent := !tookPart && v.ProvesLife && v.Counted && v.From == InstanceReady && v.Failing == "" && v.GrantedAt > lastSign
 	if v.Available() || drainedWhileSilent {
 		s.lowerHighs(v.Service, lastSign+1)
 	}
