@@ -45,7 +45,7 @@ func (s *Server) revoked(r fsm.Result) (api.Taken, int) {
 	out, status := taken(r)
 	s.view(func(v view) {
 		for _, asked := range out.Grants {
-			leftMs := uint64(0) // a very short deadline has passed by now
+			var leftMs uint64
 			v.Revoked(asked.Session, func(g fsm.Grant) bool {
 				if g.Token == asked.Token {
 					leftMs = v.until(g.RevokeAt)
@@ -53,7 +53,8 @@ func (s *Server) revoked(r fsm.Result) (api.Taken, int) {
 				return true
 			})
 
-			out.TakenInMs = max(out.TakenInMs, leftMs)
+			// A very short deadline has passed by now, and with 0 the response would lack the field.
+			out.TakenInMs = max(out.TakenInMs, leftMs, 1)
 			if session, _ := v.Session(asked.Session); leftMs < session.TTLMs {
 				out.Warning = fmt.Sprintf("a holder may need up to %s to hear of the revocation, so it may still be working when the lock passes on",
 					time.Duration(session.TTLMs)*time.Millisecond)
