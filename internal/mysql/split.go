@@ -26,7 +26,7 @@ func (s *Source) Split(ctx context.Context, m *mapping.Mapping, part Part) (at [
 
 	err = s.withHints(ctx, m, func(h hints) error {
 		within := part.bounds(m, nil)
-		first, err := s.endOf(ctx, m, h, within, "")
+		first, err := s.firstOf(ctx, m, h, part)
 		if err != nil || first == nil {
 			return err
 		}
@@ -48,6 +48,15 @@ func (s *Source) Split(ctx context.Context, m *mapping.Mapping, part Part) (at [
 		return nil
 	})
 	return at, err
+}
+
+// firstOf returns where the rows of a part begin. A part that comes from an earlier split begins at a row, which saves a query. If that
+// row is gone, the next split may have an empty half, which does no harm.
+func (s *Source) firstOf(ctx context.Context, m *mapping.Mapping, h hints, part Part) ([]string, error) {
+	if len(part.From) == len(m.PrimaryKey()) {
+		return part.From, nil
+	}
+	return s.endOf(ctx, m, h, part.bounds(m, nil), "")
 }
 
 // endOf returns the position of the first row that meets the conditions, or with the direction " DESC" that of the last.
