@@ -51,7 +51,7 @@ func readQueueState(command *redis.Cmd) answer {
 	return answer{queue: &queueState{holder: parts[0], last: parts[1], served: parts[2], value: parts[3]}}
 }
 
-// waiter is what one task knows of its queue.
+// waiter tracks a task's polls of a key's queue, while another process holds the lease.
 type waiter struct {
 	polls      []poll
 	holder     string

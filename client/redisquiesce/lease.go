@@ -14,7 +14,7 @@ import (
 // pollPart limits the pause between two polls to a part of the wait so far.
 const pollPart = 6 // wait / pollPart
 
-// step is what a task needs next.
+// step is the next stage of the read path that a task has to pass.
 type step uint8
 
 const (
@@ -172,7 +172,7 @@ func (j *job) releaseCall(req *request) scriptCall {
 	return j.cache.callOf(release, req.slot, req.leaseID(j.id))
 }
 
-// releaseLeases gives up some leases during their load. If that fails, they expire.
+// releaseLeases releases the leases of the chosen keys while their loader is still running. If Redis fails, the leases expire.
 func (j *job) releaseLeases(ctx context.Context, isChosen func(key string) bool) {
 	var calls []scriptCall
 	j.cache.mu.Lock()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// result is what a job has got for one key: a hit, or the value or error of a load in any process. The zero result serves nobody.
+// result is a job's outcome for one key: a hit, or the value or error of a load in any process. The zero result serves nobody.
 type result struct {
 	entry
 	err     error

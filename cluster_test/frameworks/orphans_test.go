@@ -269,3 +269,24 @@ func TestOrphans_MissedDeletionInvalidatesKeysThatAnotherCacheShares(t *testing.
 	w.wantGone(keysOf("user:%d", 1, rows)...)
 	w.wantKept("user:900")
 }
+
+// G10 and G12. A migration that keeps all rows spares the keys without a row, but not a key that another cache proves to be a cached row.
+func TestOrphans_MigrationInvalidatesKeysThatAnotherCacheShares(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec(accountsTable + "; CREATE TABLE user_roles (user_id INT, role INT, weight DECIMAL(5, 2), PRIMARY KEY (user_id, role));" +
+		"INSERT INTO user_roles SELECT id, 1, 1.25 FROM users WHERE id > 1")
+	for id := 1; id <= rows; id++ {
+		w.redis.Do("SET", fmt.Sprint("user:", id), pickle(id))
+	}
+	w.redis.Do("SET", "user:900", "a counter")
+	w.want("quiesce cache adopt users --target cache --key 'user:{id}'", 0)
+	w.want("quiesce cache adopt user_roles --target cache --key 'user:{user_id}'", 0)
+	w.awaitBarrier("user_roles", nil)
+
+	w.exec("ALTER TABLE shop.user_roles MODIFY weight DECIMAL(5, 0)")
+	w.awaitBarrier("user_roles", nil)
+	w.wantGone(keysOf("user:%d", 1, rows)...)
+	w.wantKept("user:900")
+}

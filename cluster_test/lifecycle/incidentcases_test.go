@@ -205,3 +205,38 @@ func ageOutlivesLeader(s *scene) string {
 	s.eventually("the age to fall", func() bool { return s.ageSeconds() < late })
 	return reported
 }
+
+func renamedForGood(s *scene) string {
+	s.moveToWorld(newWorld(s.t, s.way, 1))
+	s.addQuietCaches("@")
+	s.exec("RENAME TABLE @ TO moved", "UPDATE moved SET price = 77")
+	s.awaitText("why", s.printing("why"), s.named("run quiesce cache add @ --table NEW;"))
+
+	s.quiesce("cache add @ --table moved", 0)
+	s.quiesce("cache wait @", 0)
+	s.exec("CREATE VIEW @ AS SELECT * FROM moved") // for the comparison
+	if difference := s.difference(); difference != "" {
+		s.t.Errorf("after the advice, %s", difference)
+	}
+	return reported
+}
+
+func bothFailUnderTwentyCaches(s *scene) string {
+	s.moveToWorld(newWorld(s.t, s.way, 1))
+	s.addQuietCaches("@")
+	for i := range 19 {
+		s.addQuietCaches("other" + strconv.Itoa(i))
+	}
+
+	fixRedis := failSaves(s)
+	if out := s.awaitText("why", s.printing("why"), "It affects 20 caches"); strings.Count(out, "MISCONF") != 1 {
+		s.t.Errorf("want the cause once in:\n%s", out)
+	}
+	fixMySQL := newPassword("quiesce_binlog")(s)
+	s.awaitText("why", s.printing("why"), "is failing too")
+
+	fixMySQL()
+	fixRedis()
+	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
+	return reported
+}

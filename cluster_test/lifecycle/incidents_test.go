@@ -43,6 +43,8 @@ func incidentCases() (all []trial) {
 	}
 	return append(all,
 		trial{name: "incident: an access token is refused", way: api.WayBinlog, own: true, play: refusedToken},
+		trial{name: "incident: the table is renamed for good", way: api.WayBinlog, own: true, play: renamedForGood},
+		trial{name: "incident: MySQL and Redis fail under twenty caches", way: api.WayBinlog, own: true, play: bothFailUnderTwentyCaches},
 		trial{name: "incident: the leader changes while capture is broken", way: api.WayBinlog, own: true, play: ageOutlivesLeader})
 }
 

@@ -85,8 +85,8 @@ func New(parts Parts) *Comparer {
 	return &Comparer{Parts: parts, rules: rules, keysOnly: sync.OnceValue(parts.Mapping.KeysOnly)}
 }
 
-// SetValuesChanged says whether values may have changed although no row was removed. A key that a row shows to be a cache is then
-// invalidated, even if it has no row of its own.
+// SetValuesChanged says whether values may have changed although no row was removed. Two kinds of keys without a row are then
+// invalidated, because they certainly are cached rows: other spellings of a row's key, and keys that another adopted cache shares.
 func (c *Comparer) SetValuesChanged(changed bool) { c.valuesChanged = changed }
 
 // SetOccasion says why the keys without a row are examined. Until then, no change counts as missed.

@@ -146,8 +146,6 @@ func (f *Facts) refitCommand() string {
 	command := f.addCommand()
 	if f.Way.Renamed != "" {
 		command += " --renamed " + text.Shell(f.Way.Renamed)
-	} else if len(f.Spec.Tables()) == 1 && f.Mapping.Changed == f.Spec.TableGone() {
-		command += " --table NEW_NAME"
 	}
 	return command
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// Kind is what a person can notice about a key at a glance. Stale cached rows are mostly of one kind, so a counter or a lock among them
+// Kind classifies a key by its content and its expiry. Stale cached rows are mostly of one kind, so a counter or a lock among them
 // stands out.
 type Kind struct {
 	Content string // for a string: number, JSON, text or binary; otherwise its Redis type
