@@ -37,5 +37,5 @@ func TestRefusal_NamesTheLimitThatALockRequestExceeds(t *testing.T) {
 	e := newEdge(t)
 	owner := strings.Repeat("é", fsm.NameBytesMax) // the schema counts characters, and the state machine bytes
 	body := raw(api.AcquireLocks{Session: e.session(), Owner: owner, Locks: []api.LockWanted{{Name: "report"}}})
-	e.expect(post, "/v1/locks/acquire", string(body), "the owner may have at most")
+	e.expect(post, "/v1/locks/acquire", string(body), "body.owner: must have 1 to 256 bytes")
 }
