@@ -31,3 +31,22 @@ func TestTask_ReportsACacheThatIsNotInStepForLongerThanTheLag(t *testing.T) {
 		t.Errorf("the hook with a lag of an hour has heard %+v", heard)
 	}
 }
+
+func TestTeller_ReportsEachCauseOfAnIncidentOnce(t *testing.T) {
+	t.Parallel()
+	teller := newTeller(&Task{cfg: Default()}, Hook{})
+	orders := subject{Cache, "orders"}
+
+	var heard []string
+	for cause := range strings.FieldsSeq("closed closed full closed full denied loading busy") {
+		now := Notice{Kind: Cache, State: Firing, Mapping: "orders", LagMs: 3_600_000, Incident: &api.Incident{Cause: cause}}
+		for _, n := range teller.news(map[subject]Notice{orders: now}) {
+			heard = append(heard, n.Incident.Cause)
+			teller.told[orders] = teller.told[orders].with(n)
+		}
+	}
+
+	if got, want := strings.Join(heard, " "), "closed full denied loading"; got != want {
+		t.Errorf("the hook has heard %q, want %q", got, want)
+	}
+}

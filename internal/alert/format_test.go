@@ -57,7 +57,7 @@ func TestFormat_OnlyAlertmanagerHearsAnUnchangedConditionAgain(t *testing.T) {
 		m.View(func(s *fsm.State) {
 			now := conditions(s, s.Now(), time.Minute)
 			for subject, n := range now {
-				teller.told[subject] = telling{n, time.Now().Add(-61 * time.Second)}
+				teller.told[subject] = telling{Notice: n, at: time.Now().Add(-61 * time.Second)}
 			}
 			if got := teller.news(now); len(got) != want {
 				t.Errorf("%s: got %+v, want %d notifications", format, got, want)

@@ -14,6 +14,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"slices"
 	"syscall"
 	"time"
 
@@ -36,7 +37,26 @@ type teller struct {
 // telling is what a hook has received about a condition.
 type telling struct {
 	Notice
-	at time.Time
+	at     time.Time
+	causes []string // of its incidents so far
+}
+
+// causesMax limits the notices for a condition whose cause keeps changing.
+const causesMax = 4
+
+// lacksCauseOf reports whether a notice names a cause that the hook should hear at once. The first error of an incident is often
+// only a closed connection. Each cause counts once, because two errors may alternate.
+func (t telling) lacksCauseOf(n Notice) bool {
+	return n.Incident != nil && len(t.causes) < causesMax && !slices.Contains(t.causes, n.Incident.Cause)
+}
+
+// with returns the telling after a further notice.
+func (t telling) with(n Notice) telling {
+	if t.lacksCauseOf(n) {
+		t.causes = append(t.causes, n.Incident.Cause)
+	}
+	t.Notice, t.at = n, time.Now()
+	return t
 }
 
 func newTeller(t *Task, h Hook) *teller {
@@ -82,7 +102,7 @@ func (t *teller) news(now map[subject]Notice) []Notice {
 			delete(now, s)
 		case !known || grew(had.Notice, n) && time.Since(had.at) >= t.task.cfg.Repeat:
 			out = append(out, n)
-		case had.Incident == nil && n.Incident != nil: // the cause was not known at the first notice, and should not wait
+		case had.lacksCauseOf(n):
 			out = append(out, n)
 		case t.hook.Format == FormatAlertmanager && time.Since(had.at) >= t.task.cfg.Repeat/renewals:
 			out = append(out, n)
@@ -110,10 +130,10 @@ func (t *teller) tell(ctx context.Context, news []Notice) bool {
 			return false
 		}
 		t.said = false
-		if n.State == Resolved {
-			delete(t.told, subject{n.Kind, n.Mapping})
+		if s := (subject{n.Kind, n.Mapping}); n.State == Resolved {
+			delete(t.told, s)
 		} else {
-			t.told[subject{n.Kind, n.Mapping}] = telling{n, time.Now()}
+			t.told[s] = t.told[s].with(n)
 		}
 	}
 	return true
