@@ -94,7 +94,7 @@ func (d *delivery) readRepeated(ctx context.Context, rule *mapping.Mapping, targ
 		}
 		for _, key := range rule.DistinctKeys(it.tuple) {
 			cached = append(cached, cachedKey{item: it, key: key})
-			requests = append(requests, rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type(), LikelyAbsent: d.offer != nil})
+			requests = append(requests, rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type(), LikelyAbsent: true})
 		}
 	}
 

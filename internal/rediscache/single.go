@@ -3,6 +3,7 @@ package rediscache
 import (
 	"context"
 	_ "embed"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -49,11 +50,9 @@ func shortCommand(header []any, guarded *Guarded, guards string) []any {
 	switch {
 	case write.Op == mapping.OpDel && guarded.Sole:
 		op, detail, last = "remove", &write.Only, header[argGuardRule]
-	case guarded.Sole, guards != guardAll:
-		return nil
 	case write.Op == mapping.OpDel:
-		op, detail, last = "del", &write.Only, ""
-	case write.Op == mapping.OpSet:
+		op, detail, last = "del", &write.Only, header[argGuardRule]
+	case write.Op == mapping.OpSet && !guarded.Sole && guards == guardAll:
 		op, detail, last = scriptOp(write), &write.TTLMillis, write.Value
 	default:
 		return nil
@@ -66,7 +65,7 @@ func shortCommand(header []any, guarded *Guarded, guards string) []any {
 // settleAbsent gives an outcome to the removals for which neither a key nor a guard exists, as for most delayed invalidations. The
 // script would change nothing for them, and EXISTS costs a tenth of it. After any error, the script decides.
 func (p *part) settleAbsent(ctx context.Context, calls []*call, writes []Guarded, guards string) {
-	leavesNoGuard := guards != guardAll && formOf(writes) == formRemoval
+	leavesNoGuard := guards != guardAll && !slices.ContainsFunc(writes, func(w Guarded) bool { return w.Write.Op != mapping.OpDel })
 	isWorthIt := p.layout.owner != nil && len(calls) >= absentCallsMin && !p.target.exists.recent()
 	if !isWorthIt || !leavesNoGuard || p.over != nil || p.target.config.Confirm.wanted() || time.Since(p.began) > p.target.config.Deadline {
 		return

@@ -61,12 +61,10 @@ func randomCall(random *rand.Rand) (general *call, short []any) {
 	guards := guardAll
 	switch random.IntN(3) {
 	case 0:
-		write.Write.Op, write.Write.Value = mapping.OpSet, []byte("new")
+		write.Write.Op, write.Write.Value = mapping.OpSet, []byte(anyOf(random, "new", guardNone)) // a value is never a rule
 		write.Write.TTLMillis, write.Write.Replace = anyOf[int64](random, 0, 3e6), anyOf(random, false, true)
-	case 1:
-		write.Sole, guards = true, anyOf(random, guardAll, guardCached, guardNone)
-		fallthrough
 	default:
+		write.Sole, guards = anyOf(random, false, true), anyOf(random, guardAll, guardCached, guardNone)
 		write.Write.Only = anyOf(random, "", "string", "hash")
 	}
 
@@ -97,10 +95,17 @@ func randomState(random *rand.Rand) [][]any {
 
 func TestCluster_BulkRemovalSkipsOnlyKeysWithoutAValueAndALease(t *testing.T) {
 	t.Parallel()
+	t.Run("without events", func(t *testing.T) { checkBulkRemoval(t, true) })
+	t.Run("as events", func(t *testing.T) { checkBulkRemoval(t, false) })
+}
+
+func checkBulkRemoval(t *testing.T, isSole bool) {
+	t.Parallel()
 	w, servers := clusterWorld(t)
 	keys := keysOf(t, 300)
 	writes := each(keys, func(key string) Guarded {
-		removal := sole(op(key, 5, mapping.OpDel, ""))
+		removal := op(key, 5, mapping.OpDel, "")
+		removal.Sole = isSole
 		removal.Readers, removal.Prefixes = OwnReaders, []string{key}
 		return removal
 	})
