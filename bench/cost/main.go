@@ -30,7 +30,7 @@ const (
 var parts = []string{partRows, partDocuments, partAdopted, partDistant, partGTIDs, partIdle, partTrips, partLarge, partStatements}
 
 var goals = []figure.Goal{
-	{Figure: "mysql_cpu_ratio", Limit: 1.15, AtMost: true},
+	{Figure: "mysql_cpu_ratio", Limit: 1.08, AtMost: true},
 	{Figure: "statements_per_transaction", Limit: 2, AtMost: true},
 	{Figure: "write_p50_ratio", Limit: 1.1, AtMost: true},
 	{Figure: "idle_statements_per_s", Limit: 10, AtMost: true},
