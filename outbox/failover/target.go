@@ -37,8 +37,10 @@ type targetWatch struct {
 }
 
 func newTargetWatch(t *Task, name string) *targetWatch {
-	return &targetWatch{task: t, name: name, target: t.Targets[name], judge: judge{run: rand.Text(), began: time.Now(), last: map[string]stamp{}},
+	w := &targetWatch{task: t, name: name, target: t.Targets[name], judge: judge{run: rand.Text(), began: time.Now(), last: map[string]stamp{}},
 		watermarks: watermarks{texts: map[string]string{}}}
+	t.Log.View(func(s *fsm.State) { w.inherited = lastWritten(s) })
+	return w
 }
 
 // serve looks at the target and publishes its watermarks, until ctx ends.
@@ -46,7 +48,6 @@ func (w *targetWatch) serve(ctx context.Context) {
 	ticker := time.NewTicker(w.task.config.Every)
 	defer ticker.Stop()
 
-	w.task.Log.View(func(s *fsm.State) { w.inherited = lastWritten(s) })
 	w.look(ctx)
 	for ctx.Err() == nil {
 		select {
