@@ -55,7 +55,8 @@ func (t telling) with(n Notice) telling {
 	if t.lacksCauseOf(n) {
 		t.causes = append(t.causes, n.Incident.Cause)
 	}
-	t.Notice, t.at = n, time.Now()
+	t.Notice = n
+	t.at = time.Now()
 	return t
 }
 

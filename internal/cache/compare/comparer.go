@@ -85,7 +85,7 @@ func New(parts Parts) *Comparer {
 	return &Comparer{Parts: parts, rules: rules, keysOnly: sync.OnceValue(parts.Mapping.KeysOnly)}
 }
 
-// SetValuesChanged says whether values may have changed although no row was removed. Two kinds of keys without a row are then
+// SetValuesChanged sets whether values may have changed although no row was removed. Two kinds of keys without a row are then
 // invalidated, because they certainly are cached rows: other spellings of a row's key, and keys that another adopted cache shares.
 func (c *Comparer) SetValuesChanged(changed bool) { c.valuesChanged = changed }
 
