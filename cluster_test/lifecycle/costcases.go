@@ -216,9 +216,10 @@ func longOutage(s *scene) string {
 	s.quiesce("lock run nightly -- true", 0)
 	s.quiesce("why cache/@_long", 0, "the outbox holds for one cache")
 	full := s.statusOf("@_long")
-	if s.obey(full); full.Reason != api.CacheOutboxFull {
+	if full.Reason != api.CacheOutboxFull {
 		s.t.Errorf("got %+v, want the reason %v", full, api.CacheOutboxFull)
 	}
+	s.run(s.t, s.withPrograms(full.Next)).Want(s.t, 1, "no Redis listens at the address in targets.down")
 	outcome := s.judge(lostData)
 
 	down.Start()
