@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 type (
@@ -78,6 +79,7 @@ func TestNested_ValueIsInvalidatedWithEverythingThatItsLoaderHasRead(t *testing.
 }
 
 func TestNested_ReadDoesNotWaitAgainForAHangingRedis(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	server := services.OwnRedis(t)
 	cache := newCache(t, connect(t, server.Addr).client)
