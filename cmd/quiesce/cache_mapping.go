@@ -167,6 +167,8 @@ Amazon ElastiCache refuses that command. The last line has the same rules as an 
 					fmt.Fprintln(w, plain(grant))
 					if rules := rediscache.AccessString(grant); rules != "" {
 						fmt.Fprintln(w, "# On Amazon ElastiCache, give the user this access string instead:", plain(rules))
+						c.say(`warning: this ACL SETUSER revokes the account's other permissions; ` +
+							`if another cache or an application uses the account, leave out "resetkeys resetchannels -@all"`)
 					}
 				}
 			})

@@ -32,3 +32,15 @@ func TestMapping_SaysWhatItWaitsForAndWhatItsAccountsNeed(t *testing.T) {
 		}
 	}
 }
+
+func TestMappingGrants_WarnsThatTheRedisCommandRevokesOtherPermissions(t *testing.T) {
+	pool.Parallel(t)
+	s := newServer(t, map[string]any{
+		"POST /v1/mappings/items/check": api.MappingCheck{OK: true, Grants: []string{"ACL SETUSER q on >... resetkeys resetchannels -@all ~a:*"}},
+	})
+
+	const want = `leave out "resetkeys resetchannels -@all"`
+	if text, code := s.quiesce("mapping", "grants", "items"); code != 0 || !strings.Contains(text, want) {
+		t.Errorf("got exit code %d and this output, want 0 and %q:\n%s", code, want, text)
+	}
+}
