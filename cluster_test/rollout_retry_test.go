@@ -38,7 +38,10 @@ func TestRollout_FailedDeployIsRetriedAndRolledBackAsInTheManual(t *testing.T) {
 	for name, command := range map[string]string{"run": underRun, "SDK": withSDK} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			shell := badRelease{command: command}.supervise(t, harness.Start(t, harness.Options{Nodes: 1}))
+
+			// The manual's example has the default lame duck period. Without it, a drain can begin and end between two reads of --watch.
+			withDefaults := strings.NewReplacer("--lame-duck 0s ", "", "QUIESCE_LAME_DUCK=0s ", "").Replace(command)
+			shell := badRelease{command: withDefaults}.supervise(t, harness.Start(t, harness.Options{Nodes: 1}))
 			shell.Must(t, "quiesce service set web --min-available 1 --min-ready 2s")
 			shell.Write(t, "broken", "")
 
