@@ -260,9 +260,7 @@ func (s *Server) checkReplication(ctx context.Context, h *Head) (err error) {
 	running := false
 	if h.settings.mariaDB() { // which lets only accounts with more rights show its replication
 		h.applied = crc32.ChecksumIEEE([]byte(h.settings["gtid_slave_pos"])) | 1
-		err = s.account.Each(ctx, "SHOW GLOBAL STATUS LIKE 'Slaves_running'", nil, func(cell map[string]string) {
-			running = cell["value"] != "0"
-		})
+		running, err = s.account.RunsApplier(ctx)
 	} else {
 		take := func(cell map[string]string) {
 			running = running || cmp.Or(cell["replica_sql_running"], cell["slave_sql_running"]) == "Yes"

@@ -42,6 +42,11 @@ func (s *Source) Ping(ctx context.Context) (err error) {
 }
 
 func (s *Source) serverNow(ctx context.Context) (string, error) {
+	return s.askOnNewConnection(ctx, whichServer)
+}
+
+// askOnNewConnection is askOn with a connection that it opens and closes.
+func (s *Source) askOnNewConnection(ctx context.Context, question string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, openingMax)
 	defer cancel()
 	select {
@@ -55,7 +60,7 @@ func (s *Source) serverNow(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer conn.Close()
-	return askOn(ctx, conn, whichServer)
+	return askOn(ctx, conn, question)
 }
 
 // balanceProbes is how many connections show whether an address leads to several servers.
@@ -82,18 +87,18 @@ func (s *Source) IsBalanced(ctx context.Context) (bool, error) {
 	return len(servers) > 1, nil
 }
 
-// askOn returns the text that a question has as its only answer.
+// askOn returns the text in the last column of the first row of a query.
 func askOn(ctx context.Context, conn driver.Conn, question string) (string, error) {
 	rows, err := conn.(driver.QueryerContext).QueryContext(ctx, question, nil)
 	if err != nil {
 		return "", err
 	}
 	defer rows.Close()
-	answer := make([]driver.Value, 1)
+	answer := make([]driver.Value, len(rows.Columns()))
 	if err := rows.Next(answer); err != nil {
 		return "", err
 	}
-	text, _ := answer[0].([]byte)
+	text, _ := answer[len(answer)-1].([]byte)
 	return string(text), nil
 }
 

@@ -66,6 +66,7 @@ type Source struct {
 
 	monitor     *Source     // see AlsoAsk
 	asksMonitor atomic.Bool // only the monitor has seen the replication the last time
+	runsApplier atomic.Bool // the last result of RunsApplier
 	lastServer  string      // see FollowAddress
 }
 

@@ -98,8 +98,30 @@ func (s *Source) upstream(ctx context.Context, id Identity) (u Upstream, err err
 		return u, s.wrap(ctx, err)
 	}
 	u.account = accountName(user)
-	err = s.each(ctx, "SHOW GLOBAL STATUS LIKE 'Slaves_running'", nil, func(cell map[string]string) { u.running = cell["value"] != "0" })
+	u.running, err = s.RunsApplier(ctx)
 	return u, err
+}
+
+// RunsApplier reports whether MariaDB runs a thread that applies the changes of another server. That needs no privilege. For MySQL,
+// the result is always false.
+func (s *Source) RunsApplier(ctx context.Context) (runs bool, err error) {
+	const countAppliers = "SHOW GLOBAL STATUS LIKE 'Slaves_running'"
+	if err := s.each(ctx, countAppliers, nil, func(cell map[string]string) { runs = cell["value"] != "0" }); err != nil {
+		return false, err
+	}
+
+	// Once its shutdown has begun, MariaDB reports one applier even if it has never replicated. It accepts no connection from that
+	// moment on, so a new connection tells a replica from a primary that is being restarted.
+	if runs && !s.runsApplier.Load() {
+		count, err := s.askOnNewConnection(ctx, countAppliers)
+		if err != nil {
+			return false, s.wrap(ctx, err)
+		}
+		runs = count != "0"
+	}
+
+	s.runsApplier.Store(runs)
+	return runs, nil
 }
 
 // listReplicas returns the identities of the replicas that are connected to the server. That needs REPLICATION SLAVE on MySQL, and
