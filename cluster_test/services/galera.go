@@ -54,8 +54,11 @@ func (i *Instance) launchGaleraNode(addr, peers string, more ...string) *harness
 	provider := filepath.Join(Unpacked(i.t, "galera-4"), "usr", "lib", "libgalera_smm.so")
 	transfers := harness.FreeAddr(i.t)
 	listeners := "gmcast.listen_addr=tcp://" + addr + ";ist.recv_addr=" + transfers + ";ist.recv_bind=" + transfers
+
+	// No node needs a state transfer, so its method is one that does not exist. With the method "skip", MariaDB's start waits for the
+	// state "joiner", and hangs forever if the node has already passed through that state.
 	options := []string{"--wsrep-on=ON", "--wsrep-provider=" + provider, "--wsrep-cluster-address=gcomm://" + peers,
-		"--wsrep-node-address=" + addr, "--wsrep-sst-method=skip", "--wsrep-provider-options=gcache.size=16M;" + listeners,
+		"--wsrep-node-address=" + addr, "--wsrep-sst-method=none", "--wsrep-provider-options=gcache.size=16M;" + listeners,
 		"--log-slave-updates", "--innodb-autoinc-lock-mode=2"}
 	i.StopMySQL()
 	return i.launchMySQL(append(options, more...))

@@ -2,6 +2,7 @@ package services
 
 import (
 	"database/sql"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -34,12 +35,13 @@ func (i *Instance) awaitMySQL(server *harness.Process) {
 		i.t.Fatalf("cannot open the database: %v", err)
 	}
 	defer db.Close()
-	harness.Until(i.t, "MySQL answers", func() bool {
+	harness.UntilExplained(i.t, "MySQL answers", func() (bool, string) {
 		if !server.Running() {
 			i.t.Fatalf("MySQL has ended: %s", server.Output())
 		}
 		ctx, cancel := harness.Within(i.t, 5*time.Second) // a Galera node without a cluster listens, but does not answer
 		defer cancel()
-		return db.PingContext(ctx) == nil
+		err := db.PingContext(ctx)
+		return err == nil, fmt.Sprintf("%v; the server has logged:\n%s", err, server.Output())
 	})
 }
