@@ -42,6 +42,7 @@ func (c slowConn) QueryContext(context.Context, string, []driver.NamedValue) (dr
 // granted is the answer to a request for a seat.
 type granted struct{ driver.Rows }
 
+func (granted) Columns() []string             { return []string{"granted"} }
 func (granted) Close() error                  { return nil }
 func (granted) Next(row []driver.Value) error { row[0] = []byte("yes"); return nil }
 
