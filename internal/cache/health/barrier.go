@@ -181,13 +181,16 @@ func (t *Task) unanswered(f *Facts, b *barrier, name string, source Server) (fou
 	targetSilent := target.At.Before(needed)
 	sourceSilent := source.At.Before(needed) || source.Replicates && source.At.Before(b.moment)
 
+	// A new barrier waits a moment even for a healthy server. If it waits for both, the cause is the one that has been silent for longer.
+	sourceSilentLonger := sourceSilent && source.At.Before(target.At)
+
 	var answered time.Time
 	switch {
 	case targetSilent && target.Refusal != "":
 		return behind(api.CacheTargetSilent, target.Refusal, f.checkCommand())
 	case sourceSilent && source.Refusal != "":
 		return behind(api.CacheSourceSilent, source.Refusal, f.checkCommand())
-	case targetSilent:
+	case targetSilent && !sourceSilentLonger:
 		found = silent(api.CacheTargetSilent, fsm.ServerTarget, f.Mapping.Target, target)
 		answered = target.At
 	case sourceSilent:

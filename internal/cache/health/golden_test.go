@@ -301,6 +301,7 @@ var stories = []struct {
 	{"the target moves a slot", func(s *story) { s.target.At, s.target.Silent = longAgo, "slot 5 is moving" }},
 	{"the source does not answer", func(s *story) { s.source.At = longAgo }},
 	{"the source refuses the account", func(s *story) { s.source.At, s.source.Refusal = longAgo, "MySQL refuses the password" }},
+	{"the source has been silent for longer than the target", func(s *story) { s.source.At, s.target.At = longAgo, time.Now().Add(-time.Second) }},
 	{"the source has stopped replicating", func(s *story) { s.source.At, s.source.Silent = longAgo, "replication has stopped" }},
 	{"the changes have just been read after a long time", func(s *story) {
 		s.unread = true
