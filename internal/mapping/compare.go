@@ -22,6 +22,7 @@ type Actual struct {
 	Value     []byte
 	Fields    []Field
 	TTLMillis int64 // NoExpiry when there is none
+	Denied    bool  // the account may not read the value; only a peek sets it, other reads fail
 }
 
 // Verdict is the result of comparing a key. It is stored in reconciliation records: never renumber.

@@ -1,6 +1,7 @@
 package rediscache
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -14,8 +15,17 @@ const resets = "resetkeys resetchannels"
 // Grants returns the command that gives an account the smallest rights for deliveries, comparisons and repairs of a
 // mapping: all commands that they send, also in scripts, on the mapping's keys and guards.
 func (t *Target) Grants(account string, m *mapping.Mapping) string {
+	return strings.Join([]string{"ACL SETUSER", account, "on", passwordPlaceholder, resets, "-@all", t.rules(m)}, " ")
+}
+
+// AddedGrants returns the command that adds the permissions of [Target.Grants] to the target's own account, and revokes none.
+func (t *Target) AddedGrants(m *mapping.Mapping) string {
+	return "ACL SETUSER " + aclWord(cmp.Or(t.config.Username, "default")) + " " + t.rules(m)
+}
+
+func (t *Target) rules(m *mapping.Mapping) string {
 	keys, guards := m.KeyPatterns()
-	words := []string{"ACL SETUSER", account, "on", passwordPlaceholder, resets, "-@all"}
+	var words []string
 	for _, pattern := range append(append(keys, guards...), markerPrefix+"*") {
 		words = append(words, aclWord("~"+withoutSpaces(pattern)))
 	}
@@ -81,7 +91,8 @@ func (t *Target) commands(m *mapping.Mapping) []string {
 	add(unguarded && text && spec.TTLMillis == 0, "mset")
 	add(m.NeedsRow() && hash && spec.TTLMillis == 0, "persist")
 	add(m.NeedsRow() && !t.MayEvict(), "memory|usage") // to notice values that outgrow a full server
-	add(hash, "hgetall")
+	add(hash || m.OnlyRemoves(), "hgetall")
+	add(m.OnlyRemoves(), "getrange", "hlen") // to examine the application's values, whose type is unknown before the adoption
 	add(kind == mapping.TypeSet, "sadd", "smembers")
 	add(kind == mapping.TypeSortedSet, "zadd", "zrange")
 	add(text && t.config.Kind != Cluster, "mget")

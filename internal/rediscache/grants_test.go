@@ -40,6 +40,12 @@ func use(ctx context.Context, target *Target, m *mapping.Mapping) error {
 		pairs = append(pairs, KeyPair{Key: key, Guard: m.Guard(key), Only: m.Removes()})
 		requests = append(requests, KeyRequest{Key: key, Type: kind, Forever: m.Spec().TTLMillis == 0})
 	}
+	if m.OnlyRemoves() {
+		values, err := target.Peek(ctx, []string{"order:text", "order:hash"})
+		if err != nil || values[0].Denied || values[1].Denied {
+			return errors.Join(err, ErrDenied)
+		}
+	}
 	batch, err := target.Begin(ctx, keys)
 	if err != nil {
 		return err
@@ -111,6 +117,8 @@ func TestGrants_AreEnoughAndNoMore(t *testing.T) {
 			s.do(t, "SCRIPT", "FLUSH")
 			s.do(t, "HSET", m.Guard(m.Key([]string{"1"})), "l", "reader", "x", "1")
 			s.do(t, "RPUSH", m.Key([]string{"3"}), "job")
+			s.do(t, "SET", "order:text", "1")
+			s.do(t, "HSET", "order:hash", "v", "1")
 			_ = s.control.Do(t.Context(), "ACL", "DELUSER", "app").Err()
 			args := make([]any, 0, len(words))
 			for _, word := range words {

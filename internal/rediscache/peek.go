@@ -56,16 +56,20 @@ type peekStep func(*peek, context.Context, redis.Pipeliner) (take func() error)
 // peekAll takes each step for all keys in one round trip.
 func (t *Target) peekAll(ctx context.Context, pipe redis.Pipeliner, peeks []*peek) error {
 	for _, step := range []peekStep{(*peek).askType, (*peek).askValue, (*peek).askFields} {
-		var takes []func() error
+		takes := map[*peek]func() error{}
 		t.execUntouched(ctx, pipe, func() {
 			for _, p := range peeks {
 				if take := step(p, ctx, pipe); take != nil {
-					takes = append(takes, take)
+					takes[p] = take
 				}
 			}
 		})
-		for _, take := range takes {
-			if err := unlessRefused(take()); err != nil {
+		for p, take := range takes {
+			switch err := take(); {
+			case redis.HasErrorPrefix(err, "NOPERM"):
+				p.actual.Denied = true
+			case redis.HasErrorPrefix(err, "WRONGTYPE"): // the key has just got another type
+			case err != nil:
 				return err
 			}
 		}
@@ -118,14 +122,6 @@ func (p *peek) askFields(ctx context.Context, pipe redis.Pipeliner) func() error
 		}
 		return hash.Err()
 	}
-}
-
-// unlessRefused returns nil if a key may not be read, or has just got another type.
-func unlessRefused(err error) error {
-	if redis.HasErrorPrefix(err, "NOPERM") || redis.HasErrorPrefix(err, "WRONGTYPE") {
-		return nil
-	}
-	return err
 }
 
 // Database is one of the numbered databases of a server.

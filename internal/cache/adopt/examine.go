@@ -32,6 +32,7 @@ type Template struct {
 
 	Read       int      // keys
 	OtherTypes []string // one for each of them that has another type
+	Denied     bool     // the account may not read their values
 	Tally      Tally
 	Sample     forms.Sample // zero unless each key belongs to one row
 
@@ -97,6 +98,7 @@ func (t *table) examine(ctx context.Context, counter *tallier, at int, keys []st
 		if values[i].Type == mapping.TypeNone {
 			continue
 		}
+		found.Denied = found.Denied || values[i].Denied
 		if err := counter.count(ctx, &found.Tally, at, key); err != nil {
 			return found, err
 		}

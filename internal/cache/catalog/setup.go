@@ -55,7 +55,9 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	}
 	switch {
 	case rediscache.LacksRight(err):
-		out.Obstacles = append(out.Obstacles, "the account of target "+spec.Target+" may not write keys such as "+key+": quiesce mapping grants prints what it needs")
+		// The advice has the whole command, because quiesce mapping grants does not know a cache that has not been added yet.
+		out.Obstacles = append(out.Obstacles, "the account of target "+spec.Target+" may not write keys such as "+key+
+			": run `"+target.AddedGrants(rule)+"` on each Redis server of that target")
 	case err != nil:
 		out.Obstacles = append(out.Obstacles, "target "+spec.Target+" cannot be used: "+PublicReason(err))
 	}

@@ -189,10 +189,15 @@ func (d *checking) noteValues(found []adopt.Template) {
 			d.advise("warning", "overwrite", fmt.Sprintf("%d of %d examined keys %s have another type, such as %s, and are not removed",
 				len(t.OtherTypes), t.Read, t.Text, t.OtherTypes[0]), "--overwrite removes keys of any type")
 		}
-		if slices.Contains(s.Compare, t.Text) {
+
+		switch {
+		case t.Denied:
+			d.note("warning", "the account of target %s may not read the values of %s to examine them; "+
+				"allow that with `ACL SETUSER NAME +getrange +hlen +hgetall`, and run this command again", s.Target, t.Text)
+		case slices.Contains(s.Compare, t.Text):
 			d.noteUncompared(t, compared)
 			d.noteDifferences(t, compared)
-		} else {
+		default:
 			d.noteDifferences(t, nil)
 		}
 	}
