@@ -3,6 +3,7 @@ package rediscache
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -72,7 +73,8 @@ func (w *world) open(t testing.TB, change func(*Config)) *Target {
 func keysOf(t testing.TB, n int) []string {
 	keys := make([]string, n)
 	for i := range keys {
-		keys[i] = keyOf(t, strconv.Itoa(i))
+		// With equal lengths, the first hundred keys have different slots. Otherwise that would depend on the number of the run.
+		keys[i] = keyOf(t, fmt.Sprintf("%02d", i))
 	}
 	return keys
 }
