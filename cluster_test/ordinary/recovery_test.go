@@ -309,3 +309,23 @@ func TestTwin_RebootWithAnOldDumpOfRedisIsRepaired(t *testing.T) {
 	w.awaitCurrent("items")
 	w.expectGone("items:2")
 }
+
+// The new leader needs seconds to read these statements, and finds a cause for a repair in each of them.
+func TestMigrations_WithoutNodesCauseOneRepair(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := cacheItems(t)
+	w.quiesce("reconciliation schedule rm items")
+	before := len(w.reconciliations())
+
+	w.withoutNodes(func() {
+		for i := range 40 {
+			w.exec("ALTER TABLE items ADD offline_%d INT", i)
+			w.exec("UPDATE items SET n = n + 1")
+		}
+	})
+	w.awaitCurrent("items")
+	if repairs := len(w.reconciliations()) - before; repairs != 1 {
+		t.Errorf("got %d repairs, want 1", repairs)
+	}
+}

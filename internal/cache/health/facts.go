@@ -25,6 +25,7 @@ type Facts struct {
 	// From the watchers.
 	Way            Way
 	Follows        bool // the changes of the table arrive from now on
+	CatchesUp      bool // a reader of the binary log has begun, and has not reached its end yet
 	Room           Room // of the target
 	Source, Target Server
 	Horizon        Horizon

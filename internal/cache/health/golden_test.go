@@ -399,6 +399,12 @@ var stories = []struct {
 		s.do(fsm.FinishReconciliation{ID: id, Keep: true})
 		s.showAfter(2 * time.Second)
 	}},
+	{"the reader of the binary log takes long to catch up", func(s *story) {
+		s.way.Name = api.WayBinlog
+		s.need("altered")
+		s.showAfter(20 * time.Second)
+		s.showAfter(20 * time.Second)
+	}},
 	{"the cause comes again while the repair runs", func(s *story) { s.need("flushed"); s.repairing(); s.need("flushed again") }},
 	{"the repair is paused", func(s *story) { s.need("flushed"); s.do(fsm.PauseReconciliation{ID: s.repairing()}) }},
 	{"the repair awaits approval", func(s *story) { s.put(owning); s.need("truncated"); s.askForApproval(s.repairing()) }},

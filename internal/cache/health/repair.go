@@ -17,6 +17,9 @@ const (
 	startsFree   = 3
 	startsWindow = time.Hour
 
+	// catchUpWaitMax is how long a repair waits for a reader that catches up with the binary log. A long backlog must not hold it up.
+	catchUpWaitMax = 30 * time.Second
+
 	// A target's memory is looked at once a second, and a key is written some seconds after its row was read. So a
 	// reconciliation adds keys slowly enough to take at least fillSecondsMin to use up what is free.
 	fillSecondsMin   = 30
@@ -127,6 +130,9 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 	case f.Mapping.Changed != "": // a reconciliation would fail at once
 		return Repair{}
 	case f.State.Crowded(f.Mapping.Name): // its repairs would find no room, and further changes may be left out
+		return Repair{}
+	case f.CatchesUp && need.Fill == 0 && f.since(need.Since) < catchUpWaitMax:
+		// The reader reports a migration again when it reaches the end of the log, and the repair would have to be repeated.
 		return Repair{}
 	}
 

@@ -227,6 +227,10 @@ func (t *Task) observe(f *Facts) {
 		if f.Source.Unverified == "" {
 			f.Source = t.Servers.Seen(fsm.ServerSource, source)
 		}
+		if f.Way.Name == api.WayBinlog && !f.CatchesUp {
+			asOf, stuck := t.Relays.ReadAsOf(source, f.Way.Name, m)
+			f.CatchesUp = asOf.IsZero() && !stuck
+		}
 	}
 	f.Target = t.Servers.Seen(fsm.ServerTarget, m.Target)
 
