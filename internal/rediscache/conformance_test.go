@@ -416,8 +416,8 @@ func conformSweep(t *testing.T, w *world) {
 	}
 }
 
-// globOf returns the pattern of all keys of the test that has this key.
-func globOf(key string) string { return key[:len(key)-1] }
+// globOf returns the prefix of all keys of keysOf, given the first of them.
+func globOf(key string) string { return key[:len(key)-len("00")] }
 
 func conformScan(t *testing.T, w *world) {
 	target := w.open(t, nil)
