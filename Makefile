@@ -68,7 +68,7 @@ release: ## build all files of a release into dist/, and try them outside the ch
 lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about 40 minutes; LIFECYCLE='-only cascade' for a part; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle $(LIFECYCLE)
 
-lifecycle-random: ## play 200 random events on caches of several shapes, as many of an operator, and 66 on busy tables that a barrier judges, in five to ten minutes; LIFECYCLE='-seed 7' repeats a run; the last line is JSON
+lifecycle-random: ## play 200 random events on caches of several shapes, as many of an operator, 66 on busy tables that a barrier judges, and migrations, restores and odd texts on sites that spell their own keys, in eight to thirteen minutes; LIFECYCLE='-seed 7' repeats a run, and '-only site:' plays only the sites; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle -random 200 $(LIFECYCLE)
 
 ordinary: ## play everyday events on the caches of two teams, and count their harm, in about ten minutes; ORDINARY='-seed 7' repeats a run; the last line is JSON

@@ -21,5 +21,15 @@
 // heals nor prints a command that heals it. A seed repeats the events, but not their timing.
 //
 // It also plays events on busy tables, whose writers and readers never stand still, and judges their keys after each true barrier: see
-// busyjudge_test.go. With -nodes-of COMMIT, these meet the node of that commit. make lifecycle-random runs all three parts.
+// busyjudge_test.go.
+//
+// Last, it plays stories of sites. A site is an application that spells its keys with its own code, and keeps that spelling when its
+// table is migrated. Key columns get other types, dumps are restored slowly and outside the binary log, tables are truncated under
+// opaque values, a prefix or a whole-table key, and users type odd texts. Each seed plays every kind of story, and each story lasts until
+// the leader has had the time to check its findings again. Behind a true barrier, no key that a site reads may be stale. A harmless
+// migration may need no person if the cache follows the binary log, and an odd text may stop neither the barrier nor the watermark: see
+// sitejudge_test.go. The option -only site: plays only these stories.
+//
+// make lifecycle-random runs all four parts. None of them uses package mapping to spell a key. With -nodes-of COMMIT, the busy tables and
+// the sites meet the node of that commit.
 package lifecycle

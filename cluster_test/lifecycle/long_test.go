@@ -22,7 +22,7 @@ var (
 	steps = flag.Int("random", 0, "play this many random events instead of the cases")
 	seed  = flag.Uint64("seed", rand.Uint64N(1e9), "of the random events")
 
-	nodesOf   = flag.String("nodes-of", "", "the commit whose nodes the tests of barriers use")
+	nodesOf   = flag.String("nodes-of", "", "the commit whose nodes the tests of barriers, the busy tables and the sites use")
 	ownAtOnce = flag.Int("own-at-once", 1, "how many cases of one way may have servers of their own")
 	lowerCase = flag.Bool("lower-case", false, "play the random events with lower_case_table_names=1, which needs MariaDB")
 )

@@ -26,6 +26,11 @@ var randomTotal struct {
 	OperatorSteps     int    `json:"operator_steps"`
 	FullRedisSteps    int    `json:"full_redis_steps"`
 	BusySteps         int    `json:"busy_steps"`
+	Migrations        int    `json:"migrations"` // this and the next four count the events of sites
+	Restores          int    `json:"restores"`
+	Truncations       int    `json:"truncations"`
+	OddTexts          int    `json:"odd_texts"`
+	PastRecheck       int    `json:"judged_past_recheck"`
 	TrueBarriers      int    `json:"true_barriers"`
 	Healed            int    `json:"healed"`
 	Reported          int    `json:"reported"`
