@@ -44,16 +44,18 @@ func releasedState(t *testing.T, commit string) (*State, BackupHeader) {
 
 func TestReleased_BackupsHaveRowsInEveryTableAndTheirStatesGoOn(t *testing.T) {
 	t.Parallel()
+	expired := map[string]int{"78b3b0cc": 1} // its last lock delay had ended before it wrote the backup
 	for commit, tables := range map[string]int{
 		"51764f6": 23, "48ad541": 26, "f84cec7": 26, "e30e4970": 27, "ef3ac436": 27, "7249c6a6": 29, "70544487": 28, "2d8b1220": 26,
+		"78b3b0cc": 26,
 	} {
 		s, header := releasedState(t, commit)
 		filled := 0
 		for _, table := range s.tables {
 			filled += min(1, table.len())
 		}
-		if filled != tables || header.Sections != tables {
-			t.Errorf("%s: %d of %d tables have rows, want %d", commit, filled, header.Sections, tables)
+		if wantFilled := tables - expired[commit]; filled != wantFilled || header.Sections != tables {
+			t.Errorf("%s: %d of %d tables have rows, want %d of %d", commit, filled, header.Sections, wantFilled, tables)
 		}
 		var again bytes.Buffer
 		if err := s.Clone().WriteSnapshot(&again); err != nil {

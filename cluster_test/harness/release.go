@@ -18,7 +18,7 @@ import (
 )
 
 // LastRelease is the newest release, to which a cluster must be able to go back.
-const LastRelease = "2d8b1220"
+const LastRelease = "78b3b0cc"
 
 // commitFile is the file in a checkout that has the full id of its commit.
 const commitFile = ".commit"

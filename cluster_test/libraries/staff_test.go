@@ -169,7 +169,9 @@ func TestStaff_SharesRedisWithTheReleasedSDK(t *testing.T) {
 func TestStaff_SharesRedisWithAnOlderSDK(t *testing.T) {
 	tier.Extra(t)
 	t.Parallel()
-	sharesRedisWith(t, "70544487")
+	for _, commit := range []string{"70544487", "2d8b1220"} {
+		t.Run(commit, func(t *testing.T) { sharesRedisWith(t, commit) })
+	}
 }
 
 func sharesRedisWith(t *testing.T, commit string) {

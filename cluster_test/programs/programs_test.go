@@ -55,8 +55,9 @@ func TestPrograms_OfTheOtherReleasesAndTheExamplesBuild(t *testing.T) {
 	harness.Build(t, "", staff)
 	harness.BuildAll(t, "examples/frameworks")
 
-	buildReleases(t, "48ad541", "f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487")
+	buildReleases(t, "48ad541", "f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487", "2d8b1220")
 	harness.Build(t, harness.Checkout(t, "70544487"), staff)
+	harness.Build(t, harness.Checkout(t, "2d8b1220"), staff)
 }
 
 func buildReleases(t *testing.T, commits ...string) {

@@ -3,6 +3,7 @@ package releases
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -45,6 +46,9 @@ var recordedValues = map[string]recordedValue{
 	"partial":      {dependsOn: []string{"leaf:0"}},  // and more leaves than a lineage holds
 }
 
+// valuesRecordedAgain names the values that the SDK of 78b3b0cc stored too.
+var valuesRecordedAgain = []string{"plain", "absent", "versioned", "coded", "dependent", "outer", "outermost", "outer_absent", "over_bytes"}
+
 var upperCaseCodec = redisquiesce.Codec(
 	func(text string) ([]byte, error) { return []byte(strings.ToUpper(text)), nil },
 	func(stored []byte) (string, error) { return strings.ToLower(string(stored)), nil })
@@ -55,12 +59,18 @@ func TestTyped_ValuesOfEachFormAreHitsUntilADependencyGoes(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
 
+	hitsUntilADependencyGoes(t, server, "2d8b1220", slices.Sorted(maps.Keys(recordedValues)))
+	hitsUntilADependencyGoes(t, server, "78b3b0cc", valuesRecordedAgain)
+}
+
+func hitsUntilADependencyGoes(t *testing.T, server *services.RedisServer, commit string, names []string) {
 	for _, deleted := range []string{"nothing", "any:values", "group:1:any", "dependent:1", "outer:1", "plain:1", "bytes:1", "leaf:0"} {
 		server.Do("FLUSHALL")
-		fillRedisAsRecorded(t, "2d8b1220", server)
+		fillRedisAsRecorded(t, commit, server)
 		server.Do("DEL", deleted)
 
-		for name, value := range recordedValues {
+		for _, name := range names {
+			value := recordedValues[name]
 			want, wantErr := name, error(nil)
 			switch {
 			case value.tooOld, deleted == name+":1", slices.Contains(value.dependsOn, deleted):
@@ -70,7 +80,7 @@ func TestTyped_ValuesOfEachFormAreHitsUntilADependencyGoes(t *testing.T) {
 			}
 
 			if got, err := value.get(t, server, name); got != want || !errors.Is(err, wantErr) {
-				t.Errorf("%s after deleting %s: got %q and the error %v, want %q and %v", name, deleted, got, err, want, wantErr)
+				t.Errorf("%s of %s after deleting %s: got %q and the error %v, want %q and %v", name, commit, deleted, got, err, want, wantErr)
 			}
 		}
 	}
