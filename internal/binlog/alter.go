@@ -22,6 +22,8 @@ type alteration struct {
 	addedKeys []foreignKey // that cascade
 	addsKeys  bool         // of any kind
 	dropsKeys bool
+
+	partitioning
 }
 
 func (a alteration) empty() bool {
@@ -45,18 +47,6 @@ func isHarmlessOption(t token) bool {
 	return isNumber || t.is(harmlessOptions...)
 }
 
-// keepsPartitionedRows reports whether a clause begins an operation on partitions that keeps every row. The operation takes up the rest
-// of its statement. The server refuses to shrink a range, but it silently deletes the rows whose values a reorganized list leaves out.
-func keepsPartitionedRows(clause, statement []token) bool {
-	if len(clause) < 2 || !clause[1].is("PARTITION") {
-		return false
-	}
-	if clause[0].is("REORGANIZE") {
-		return has(statement, "THAN") && !has(statement, "IN")
-	}
-	return clause[0].is("ADD", "COALESCE", "REBUILD", "OPTIMIZE", "ANALYZE")
-}
-
 // parseAlter reads an ALTER TABLE. understood is false unless all its clauses are harmless, or described by the alteration.
 // With IGNORE before TABLE, MariaDB deletes the rows that a new unique index refuses.
 func parseAlter(database string, tokens []token) (a alteration, understood bool) {
@@ -76,7 +66,7 @@ func parseAlter(database string, tokens []token) (a alteration, understood bool)
 	}
 
 	for _, clause := range clauses(rest) {
-		if keepsPartitionedRows(clause, rest) {
+		if a.takePartitioning(clause, rest) {
 			break
 		}
 		if has(clause, "PARTITION") || !a.take(database, clause) {

@@ -15,6 +15,10 @@ import (
 
 // judge notes what a statement means for the mappings that a table reaches. next is the table's new shape.
 func (s *Stream) judge(e effect, t *watched, next *shape) {
+	if e.mayLoseRows(next, s.head.settings.mariaDB()) {
+		e.understood = false
+	}
+
 	v := s.verdictOn(e, next)
 	// Earlier events were read with columns or foreign keys that the table may have got only by this statement.
 	keepsTracked := v.spares(t.tracked, false) || t.keepsCascades(e)

@@ -86,9 +86,43 @@ func TestDDL_ListPartitionThatDropsAValueEndsInAReconciliation(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, itemsTable+" PARTITION BY LIST (id) (PARTITION p VALUES IN (1, 2))", "INSERT INTO items VALUES (1, 0)")
 	w.follow("items")
-	w.exec("ALTER TABLE items ADD PARTITION (PARTITION q VALUES IN (3))")
-	w.expect("")
 	w.exec("ALTER TABLE items REORGANIZE PARTITION p INTO (PARTITION p VALUES IN (1))")
+	w.expect("", "items", "ALTER")
+}
+
+func TestDDL_NewListPartitionIsHarmlessOnlyWithoutDefaultPartitions(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, itemsTable+" PARTITION BY LIST (id) (PARTITION p VALUES IN (1, 2))")
+	if w.mariaDB {
+		w.exec("ALTER TABLE items ADD PARTITION (PARTITION others DEFAULT)", "INSERT INTO items VALUES (5, 0)")
+	}
+	w.follow("items")
+	w.exec("ALTER TABLE items ADD PARTITION (PARTITION q VALUES IN (5))")
+	if !w.mariaDB {
+		w.expect("")
+		return
+	}
+
+	if rows := w.ask("SELECT COUNT(*) FROM items WHERE id = 5"); rows != "0" {
+		t.Logf("this server no longer hides the row: a lookup finds %s", rows)
+	}
+	w.expect("", "items", "ALTER")
+}
+
+func TestDDL_UnsignedRangeThatMayShrinkEndsInAReconciliation(t *testing.T) {
+	t.Parallel()
+	const ranges = " PRIMARY KEY, v INT UNSIGNED) PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN "
+	w := newWorld(t, "CREATE TABLE items (id BIGINT UNSIGNED"+ranges+"(18000000000000000000))", "INSERT INTO items VALUES (500, 0)",
+		"CREATE TABLE endless (id BIGINT UNSIGNED"+ranges+"MAXVALUE)", "CREATE TABLE signs (id BIGINT"+ranges+"(1000))")
+	w.follow("items", "endless", "signs")
+	const split = " REORGANIZE PARTITION p INTO (PARTITION low VALUES LESS THAN (10), PARTITION p VALUES LESS THAN "
+	w.exec("ALTER TABLE endless"+split+"(MAXVALUE))", "ALTER TABLE signs"+split+"(1000))")
+	w.expect("")
+
+	w.exec("ALTER TABLE items" + split + "(100))")
+	if rows := w.ask("SELECT COUNT(*) FROM items"); rows != "0" {
+		t.Logf("this server no longer deletes the row: the table has %s", rows)
+	}
 	w.expect("", "items", "ALTER")
 }
 
