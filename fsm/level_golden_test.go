@@ -36,6 +36,7 @@ const levelTables = "testdata/levels"
 var declaredLevels = map[string]int{
 	"mapping.Column.Migrated": feature.Level8,
 	"mapping.Column.Added":    feature.Level8,
+	"mapping.Column.Declared": feature.Level9, // only the leader adds it, and mapping.Spec.Adapt compares the level
 }
 
 // droppedOnPurpose has the fields that a reduction clears although the level knows them, because of another field that must go.

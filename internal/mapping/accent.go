@@ -15,16 +15,35 @@ import (
 // DeliveredKeys returns the distinct keys that a delivery writes or removes for a tuple.
 func (m *Mapping) DeliveredKeys(tuple []string) []string {
 	keys := m.DistinctKeys(tuple)
-	plain := m.PlainTuple(tuple)
-	if plain == nil {
-		return keys
-	}
-	for _, key := range m.Keys(plain) {
-		if !slices.Contains(keys, key) {
-			keys = append(keys, key)
+	for _, other := range [...][]string{m.PlainTuple(tuple), m.lowerTuple(tuple)} {
+		if other == nil {
+			continue
+		}
+		for _, key := range m.Keys(other) {
+			if !slices.Contains(keys, key) {
+				keys = append(keys, key)
+			}
 		}
 	}
 	return keys
+}
+
+// lowerTuple returns a tuple with the columns in lower case whose collation no longer ignores case, or nil if there are none.
+func (m *Mapping) lowerTuple(tuple []string) (lower []string) {
+	for i := range m.keyColumns {
+		if !m.keyColumns[i].ignoredCase {
+			continue
+		}
+		if lower == nil {
+			lower = slices.Clone(tuple)
+		}
+		lower[i] = strings.ToLower(tuple[i])
+	}
+
+	if lower == nil || m.checkKeys(lower) != nil {
+		return nil
+	}
+	return lower
 }
 
 // PlainTuple returns a tuple of an adopted cache in lower case without accents, or nil if that gives it no further key.
@@ -53,6 +72,9 @@ func (m *Mapping) DeliveredKeysMax() int {
 		if m.spec.Mode == Invalidate && hasText && t.lower == nil { // a twin in lower case has the same plain key
 			keys++
 		}
+		if slices.ContainsFunc(t.parts, func(part int) bool { return m.keyColumns[part].ignoredCase }) {
+			keys++
+		}
 	}
 	if m.spec.Mode == Invalidate && m.ShardPart() >= 0 {
 		keys *= 2
@@ -61,7 +83,7 @@ func (m *Mapping) DeliveredKeysMax() int {
 }
 
 // ignoresCase is also true for an ENUM, and for the collation of one language, whose keys keep their spelling.
-func (c keyColumn) ignoresCase() bool { return strings.HasSuffix(c.Collation, "_ci") }
+func (c keyColumn) ignoresCase() bool { return c.ignoredCase || strings.HasSuffix(c.Collation, "_ci") }
 
 // withoutAccents must agree with the function of the same name in the SDK's package keytemplate.
 func withoutAccents(text string) string {

@@ -43,6 +43,10 @@ func ActiveParts[T any](m *Mapping, key []T) []T {
 // Adapt is [Spec.Follow], except that an adopted cache goes on for as long as any of its templates can be rendered. It adapts only in
 // ways that the nodes of the given level can follow.
 func (s Spec) Adapt(was, now []Column, level int) Followed {
+	return s.KeepKeyForms(was, s.adaptTemplates(was, now, level), level)
+}
+
+func (s Spec) adaptTemplates(was, now []Column, level int) Followed {
 	strict := s.Follow(was, now)
 	if s.Mode != Invalidate {
 		return strict

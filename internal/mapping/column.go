@@ -47,6 +47,9 @@ type Column struct {
 	// that the table did not have while it fitted.
 	Migrated bool `json:"migrated,omitempty"`
 	Added    bool `json:"added,omitempty"`
+
+	// Declared is only set in the first column of an adopted cache. It has former types of the templates' columns: see keyform.go.
+	Declared string `json:"declared,omitempty"`
 }
 
 // integerBits holds the width of each integer type.

@@ -59,6 +59,8 @@ type keyColumn struct {
 
 	anyCase bool // its text has a key as it is stored, and one in lower case
 	adopted bool // an application makes its keys, so its text may have tabs and line breaks
+
+	ignoredCase bool // its collation did when the cache was declared
 }
 
 // Compile checks a spec against the table's columns. revision is the revision of the mapping record; it is only stored.
@@ -218,6 +220,7 @@ func (m *Mapping) resolveKeyColumns(f *faults, byName map[string]Column) {
 func (m *Mapping) asKey(c Column) (keyColumn, string) {
 	column, reason := c.asKey(m.fold)
 	column.adopted = m.spec.Mode == Invalidate
+	column.ignoredCase = ignoredCase(m.table, c)
 	if m.spec.Fold == FoldBoth {
 		column.fold, column.anyCase = false, column.fold
 	}

@@ -14,7 +14,7 @@ type Followed struct {
 	Need    string   // why existing values may have changed although the mapping fits; empty if they have not
 
 	// These are only set by [Spec.Adapt].
-	Inactive  string // one sentence on the templates and tables that can no longer be followed
+	Inactive  string // one sentence on the templates and tables that can no longer be followed as they were declared
 	KeepsKeys bool   // each row certainly has the same keys as before
 }
 

@@ -8,6 +8,7 @@ const (
 	LevelZones    = 5 // time zones, ignored columns, parents and numbered patterns
 	LevelKeep     = 7 // keys that are never deleted
 	LevelRecovery = 8 // adopted caches that adapt to a migration
+	LevelKeyForms = 9 // adopted caches that remember the declared types of their keys
 )
 
 // MinLevel returns the level of the log that a node needs to follow the mapping.

@@ -260,6 +260,7 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 	c.renamed.Store(record.Name, fit.Renamed)
 
 	// An adopted cache adapts when the migration has reached all shards. Until then, each that has the key columns is invalidated.
+	fit.Followed = spec.KeepKeyForms(was, fit.Followed, c.level())
 	if fit.Uniform != nil {
 		if adapted := spec.Adapt(was, fit.Uniform, c.level()); adapted.Changed == "" {
 			fit.Followed, fit.Misfits = adapted, nil
@@ -279,7 +280,7 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 		found.Need = text.Clip("the tables changed: "+fit.Need, fsm.ErrorBytesMax)
 		found.KeepsRows = fit.KeepsKeys && fit.Inactive == "" // the rows of a shard without a key column were not read
 	}
-	found.Inactive = text.Clip(fit.Inactive, fsm.ErrorBytesMax)
+	found.Inactive = inactiveAfter(record, fit.Followed)
 	return found, nil
 }
 

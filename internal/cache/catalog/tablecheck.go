@@ -12,14 +12,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/cache/shard"
-	"github.com/quiescehq/quiesce/internal/tempo"
-
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/tempo"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -205,7 +205,7 @@ func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now
 	case now.Changed != "" && now.Changed != record.Changed:
 		c.logger.Warn("a mapping does not match its table any more; its events wait", "mapping", record.Name, "reason", now.Changed)
 	case now.Inactive != "" && now.Inactive != record.Inactive:
-		c.logger.Warn("some keys of an adopted cache are no longer invalidated", "mapping", record.Name, "reason", now.Inactive)
+		c.logger.Warn("some keys of an adopted cache may no longer be invalidated", "mapping", record.Name, "reason", now.Inactive)
 	case record.Changed != "" && now.Changed == "":
 		c.logger.Info("a mapping matches its table again", "mapping", record.Name)
 	case now.Index != record.Index:
@@ -254,8 +254,17 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 			found.Need = fsm.CauseReactivated
 		}
 	}
-	found.Inactive = text.Clip(followed.Inactive, fsm.ErrorBytesMax)
+	found.Inactive = inactiveAfter(record, followed)
 	return found, nil
+}
+
+// inactiveAfter returns what a mapping no longer follows after a change of its table. If its keys got another form during an upgrade,
+// the record lacks their declared types. No later migration can then show that the form is back, so only a person ends the doubt.
+func inactiveAfter(record fsm.Mapping, followed mapping.Followed) string {
+	if _, knowsTypes := health.Respelling(record); health.IsRespelled(record) && !knowsTypes {
+		return record.Inactive
+	}
+	return text.Clip(followed.Inactive, fsm.ErrorBytesMax)
 }
 
 // level returns the level of the log that all nodes can follow.

@@ -22,6 +22,9 @@ func (f *Facts) inactive() *finding {
 	if f.Mapping.Inactive == "" {
 		return nil
 	}
+	if IsRespelled(f.Mapping) {
+		return f.respelled()
+	}
 
 	why := f.Mapping.Inactive + ", because a column or table is gone or has an unusable type. Its other keys are still invalidated"
 	if f.Way.Renamed != "" {

@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/solo"
 )
 
@@ -262,12 +263,13 @@ func TestWait_NeedsASpotCheckOfItsOwn(t *testing.T) {
 func TestCauses_StayAsTheyWereStored(t *testing.T) {
 	t.Parallel()
 	for code, stored := range map[string]string{
-		codeOutOfMemory: "Redis has used 90 % of its maxmemory, so the keys of some rows were not added",
-		codeMemoryFreed: "Redis has room again for the keys that were left out",
-		codeSpotted:     "a spot check has found keys that differ from the table",
-		codeOrphansLeft: "keys of deleted rows are left in Redis",
-		codeOtherType:   "a key of another type was not removed: ",
-		fsm.CauseFill:   "the cache was added or changed",
+		codeOutOfMemory:       "Redis has used 90 % of its maxmemory, so the keys of some rows were not added",
+		codeMemoryFreed:       "Redis has room again for the keys that were left out",
+		codeSpotted:           "a spot check has found keys that differ from the table",
+		codeOrphansLeft:       "keys of deleted rows are left in Redis",
+		codeOtherType:         "a key of another type was not removed: ",
+		mapping.CodeRespelled: "after a migration, its keys have another form: ",
+		fsm.CauseFill:         "the cache was added or changed",
 	} {
 		if code != stored {
 			t.Errorf("%q is a stored code, and must not become %q", stored, code)

@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
+	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -184,6 +185,9 @@ func (d *checking) noteChanges() {
 	}
 	if len(d.plan.Notes) == 0 && !d.keepsSpec() {
 		d.note("changes", "the options of its columns or embedded tables")
+	}
+	if health.IsRespelled(d.record) && d.sameKeys() {
+		d.note("warning", "%s; by going on, you confirm that your application uses the new form", d.record.Inactive)
 	}
 	if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
 		d.note("changes", "%s", former)
