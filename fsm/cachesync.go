@@ -136,7 +136,8 @@ type Mapping struct {
 
 	Claim Claim `cbor:"43,keyasint,omitzero" json:",omitzero"`
 
-	// Inactive names the templates and joined tables of an adopted cache that a migration has made unusable. Unlike Changed, it stops nothing.
+	// Inactive names the templates and joined tables of an adopted cache that a migration has made unusable, or says that its
+	// keys have another form now. Unlike Changed, it stops nothing.
 	Inactive string `cbor:"44,keyasint,omitempty" json:",omitempty"`
 
 	Removal *Removal `cbor:"50,keyasint,omitempty" json:",omitempty"` // it changes without a change of Index

@@ -66,11 +66,14 @@ func (x Spotted) clipped() *Spotted {
 }
 
 func (c FinishReconciliation) level() int {
-	return max(levelIf(c.Keep, feature.Level1), levelIf(c.Blind, feature.Level3))
+	return max(levelIf(c.Keep, feature.Level1), levelIf(c.Blind, feature.Level3), levelIf(c.SkipsUncached, feature.Level9))
 }
 
 func (c FinishReconciliation) reduced(level int) Command {
-	c.Keep, c.Blind = c.Keep && level >= feature.Level1 && !c.Blind, false // it must not count as a look for orphan keys
+	c.SkipsUncached = c.SkipsUncached && level >= feature.Level9
+	if level < feature.Level3 {
+		c.Keep, c.Blind = c.Keep && level >= feature.Level1 && !c.Blind, false // it must not count as a look for orphan keys
+	}
 	return c
 }
 
@@ -129,13 +132,15 @@ func (p Reconciliation) AwaitsPerson() bool {
 
 // keepComparison stores the result of a reconciliation with its mapping, if it covered every row. The mapping's Index
 // stays, because its rule has not changed.
-func (s *cachesync) keepComparison(id uint64, blind bool) {
-	p, _ := s.reconciliations.get(id)
+func (s *cachesync) keepComparison(end FinishReconciliation) {
+	blind := end.Blind
+	p, _ := s.reconciliations.get(end.ID)
 	m, _ := s.mappings.get(p.Mapping)
 	if p.State != ReconciliationDone || !p.whole() || p.Revision != m.Revision {
 		return
 	}
-	if p.Recheck && (blind || !p.foundNothing()) {
+	hasUncachedRows := p.Counts.NotComparable > 0 && !end.SkipsUncached
+	if p.Recheck && (blind || hasUncachedRows || !p.foundNothing()) {
 		return
 	}
 
@@ -160,6 +165,13 @@ func (s *cachesync) keepComparison(id uint64, blind bool) {
 		m.Miss = nil
 	}
 	s.mappings.set(m.Name, m)
+}
+
+// isOnlyRecord reports whether a reconciliation has found differences that no comparison of the whole table has looked at since.
+func (s *cachesync) isOnlyRecord(p Reconciliation) bool {
+	m, _ := s.mappings.get(p.Mapping)
+	superseded := p.Revision != m.Revision || (m.Compared != nil && m.Compared.Reconciliation >= p.ID)
+	return p.Divergent() > 0 && !p.Recheck && !superseded
 }
 
 func (s *cachesync) miss(mapping, cause string, orphans bool) {

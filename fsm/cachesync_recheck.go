@@ -21,5 +21,5 @@ func (s *cachesync) dropRechecks(mapping string) {
 
 // foundNothing reports whether a reconciliation has met no difference, and no key without a row. Rows in flight have their events.
 func (p Reconciliation) foundNothing() bool {
-	return p.Counts.Differences()+p.Counts.NotComparable+p.AllOrphans()+p.Decided.Kept+p.Keys.InFlight == 0
+	return p.Counts.Differences()+p.AllOrphans()+p.Decided.Kept+p.Keys.InFlight == 0
 }

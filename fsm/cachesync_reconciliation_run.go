@@ -21,14 +21,18 @@ type StartReconciliation struct {
 
 	// Recheck means that the leader only looks whether a finding still holds. See cachesync_recheck.go.
 	Recheck bool `cbor:"41,keyasint,omitempty" json:",omitempty"`
+
+	// SparesFindings means that a full history first forgets the reconciliations whose differences a later one has looked at.
+	SparesFindings bool `cbor:"42,keyasint,omitempty" json:",omitempty"`
 }
 
 func (c StartReconciliation) level() int {
-	return max(levelIf(c.Early, feature.Level3), levelIf(c.Recheck, feature.Level8))
+	return max(levelIf(c.Early, feature.Level3), levelIf(c.Recheck, feature.Level8), levelIf(c.SparesFindings, feature.Level9))
 }
 
-func (c StartReconciliation) reduced(int) Command {
-	c.Early = false
+func (c StartReconciliation) reduced(level int) Command {
+	c.Early = c.Early && level >= feature.Level3
+	c.SparesFindings = c.SparesFindings && level >= feature.Level9
 	return c
 }
 
@@ -68,7 +72,9 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 	if s.runsShare(s.creator()) {
 		return refuseShare(quotaRunning)
 	}
-	if !roomInHistory(s.kernel, s.reconciliations, ReconciliationsMax, func(old Reconciliation) bool { return old.State.ended() }) {
+	hasEnded := func(old Reconciliation) bool { return old.State.ended() }
+	isSpare := func(old Reconciliation) bool { return hasEnded(old) && (!c.SparesFindings || !s.isOnlyRecord(old)) }
+	if !roomInHistory(s.kernel, s.reconciliations, ReconciliationsMax, isSpare) && !roomInHistory(s.kernel, s.reconciliations, ReconciliationsMax, hasEnded) {
 		return refuseShare(quotaReconciliations)
 	}
 	s.dropRechecks(c.Mapping)
@@ -76,7 +82,10 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 		s.endReconciliation(last.ID, ReconciliationCancelled, "the mapping needs reconciliation again")
 	}
 	if s.reconciliations.len() >= ReconciliationsMax {
-		oldest, ok := s.oldestReconciliation()
+		oldest, ok := s.oldestReconciliation(isSpare)
+		if !ok {
+			oldest, ok = s.oldestReconciliation(hasEnded)
+		}
 		if !ok {
 			return refuse(CodeReconciliationRunning, "the cluster has its maximum of unfinished reconciliations")
 		}
@@ -100,10 +109,10 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 	return Result{Reconciliation: &ReconciliationResult{ID: p.ID, State: p.State}}
 }
 
-// oldestReconciliation returns the ended reconciliation to delete first when the history is full.
-func (s *cachesync) oldestReconciliation() (oldest uint64, ok bool) {
+// oldestReconciliation returns the first reconciliation that may be deleted when the history is full.
+func (s *cachesync) oldestReconciliation(mayDelete func(Reconciliation) bool) (oldest uint64, ok bool) {
 	s.reconciliations.ascend(0, func(id uint64, p Reconciliation) bool {
-		oldest, ok = id, p.State.ended()
+		oldest, ok = id, mayDelete(p)
 		return !ok
 	})
 	return oldest, ok
@@ -254,6 +263,9 @@ type FinishReconciliation struct {
 
 	// Blind means that it was to look for keys without a row, and was not allowed to.
 	Blind bool `cbor:"4,keyasint,omitempty" json:",omitempty"`
+
+	// SkipsUncached means that a recheck also counts if some rows cannot be cached. Those have no key that could be stale.
+	SkipsUncached bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
 }
 
 func (FinishReconciliation) kind() Kind { return kindFinishReconciliation }
@@ -265,7 +277,7 @@ func (c FinishReconciliation) apply(s *cachesync) Result {
 	}
 	r := s.endReconciliation(c.ID, to, c.Reason)
 	if c.Keep && !r.Refused() {
-		s.keepComparison(c.ID, c.Blind)
+		s.keepComparison(c)
 	}
 	return r
 }

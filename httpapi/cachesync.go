@@ -233,7 +233,7 @@ func (s *Server) keyTimeline(ctx context.Context, in *timelineQuery) (*answer[ap
 	}
 	if s.cfg.Caches != nil {
 		if found := s.cfg.Caches.Status(in.Mapping); len(found) == 1 {
-			out.Body.Cache = &found[0]
+			out.Body.Cache = new(cacheShownTo(exchangeOf(ctx).who(), found[0]))
 		}
 	}
 	return out, nil

@@ -31,7 +31,7 @@ func (s *Server) startReconciliation() operation[api.StartReconciliation, api.Re
 			if err != nil {
 				return nil, err
 			}
-			return fsm.StartReconciliation{Mapping: c.body.Mapping, ReconciliationOptions: options}, nil
+			return fsm.StartReconciliation{Mapping: c.body.Mapping, ReconciliationOptions: options, SparesFindings: true}, nil
 		},
 		answer: reconciliationStarted,
 	}
@@ -60,7 +60,7 @@ func (s *Server) repairCache() operation[api.RepairCache, api.ReconciliationStar
 				return nil, err
 			}
 			options.Orphans = fitting.Orphans
-			return fsm.StartReconciliation{Mapping: c.subject, ReconciliationOptions: options}, nil
+			return fsm.StartReconciliation{Mapping: c.subject, ReconciliationOptions: options, SparesFindings: true}, nil
 		},
 		answer: reconciliationStarted,
 	}

@@ -3,7 +3,9 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -52,13 +54,21 @@ func (n rowNames) add(ctx context.Context, rows []fsm.RowRef, at int, e api.RowE
 		return nil, err
 	}
 	keys, err := n.s.cfg.Mappings.Keys(ctx, m, RowKeys{PK: e.PK, Old: e.OldKey, New: e.NewKey})
-	if err != nil {
+	_, isUnkeyed := errors.AsType[*mapping.UnkeyedError](err)
+	if err != nil && !isUnkeyed {
 		return nil, n.s.badKey(ctx, eventField(at), err)
 	}
-	for _, key := range keys {
-		if len(key) > api.PKBytesMax {
-			return nil, overLimit(api.CodePKInvalid, eventField(at)+fmt.Sprintf(": the key has %d bytes", len(key)), api.PKBytesMax)
-		}
+
+	// If a row gets values that no key can hold, its former key must still be invalidated. So only an event without any key is refused.
+	usable := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return len(key) > api.PKBytesMax })
+	switch {
+	case len(usable) == 0 && err != nil:
+		return nil, n.s.badKey(ctx, eventField(at), err)
+	case len(usable) == 0 && len(keys) > 0:
+		return nil, overLimit(api.CodePKInvalid, eventField(at)+fmt.Sprintf(": the key has %d bytes", len(keys[0])), api.PKBytesMax)
+	}
+
+	for _, key := range usable {
 		rows = append(rows, fsm.RowRef{Mapping: e.Mapping, PK: key})
 	}
 	return rows, nil

@@ -42,6 +42,15 @@ func (s *Server) caches(ctx context.Context, name string) ([]api.Cache, error) {
 func cacheShownTo(who caller, cache api.Cache) api.Cache {
 	if !who.rights.Cover(access.Operate, cache.Name) { // a key may have the values of a row in it
 		cache.Example = nil
+		cache.UncachedRow = ""
+	}
+
+	switch {
+	case cache.UncachedRow == "":
+	case cache.Reason == api.CacheRowsNotComparable:
+		cache.Why += ". One such row has " + cache.UncachedRow
+	default:
+		cache.Note += ". The row without a key has " + cache.UncachedRow
 	}
 
 	if cache.Incident != nil {

@@ -127,6 +127,10 @@ func (p *reconciliation) compareAndFill(ctx context.Context, c *chunk) (batches 
 // judgeBatch adds rows to the window, in order, and those that differ to the suspects.
 func (p *reconciliation) judgeBatch(b batch) {
 	rows := b.rows
+	if p.seeksLateRows() {
+		p.compared.add(rows)
+	}
+
 	var run tally // of the rows since the last stretch
 	for i := range rows {
 		result := &b.results[i]
@@ -165,7 +169,9 @@ func (p *reconciliation) suspect(s *stretch, tuple []string, ref fsm.RowRef, unc
 		s.open = false
 		if outcome == compare.InFlight {
 			s.tally.countHot()
-			if p.needed() {
+			// While the reader of changes is paused or behind, a row is in flight although no event may ever come for it.
+			p.unproven = p.unproven || !seen.HasChange()
+			if p.needed() || (p.endsDoubt && !seen.HasChange()) {
 				s.found = &ref
 				s.repair = repairKeys
 			}

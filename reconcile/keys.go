@@ -38,6 +38,10 @@ type keyPhase struct {
 	known  map[uint64]struct{} // hashes of keys that were suspected in this Life
 	seed   maphash.Seed
 
+	// The keys that are not orphans, until their rows were checked for being late.
+	withRow   []compare.RowOfKey
+	dismissed []string
+
 	missLogged bool   // see noteLeftOrphans
 	ownOrphans uint64 // that have values like those that Quiesce writes
 	deletions
@@ -80,6 +84,9 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	}
 	k.suspects.WaitingMax = p.config.OpenMax
 	k.suspects.WithoutRelay = p.needed()
+	if p.seeksLateRows() {
+		k.suspects.HasRow = func(found compare.RowOfKey) { k.withRow = append(k.withRow, found) }
+	}
 	k.scanner = rediscache.Scanner{Target: p.sweeper, Pattern: patternOf(k.prefixes), Cursor: k.at.Cursor, Life: k.at.Life}
 	return k, nil
 }
@@ -115,6 +122,9 @@ func (k *keyPhase) run(ctx context.Context) error {
 		if err := k.deleteDue(ctx); err != nil {
 			return err
 		}
+		if err := k.checkLateRows(ctx); err != nil {
+			return err
+		}
 		over := ended(k.at)
 		if err := k.checkpointIfDue(ctx, over); err != nil {
 			return err
@@ -132,6 +142,22 @@ func (k *keyPhase) run(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// checkLateRows repairs the late rows among those that the last keys have led to. It must come before a checkpoint passes these keys.
+func (k *keyPhase) checkLateRows(ctx context.Context) error {
+	found, err := k.comparer.RowsOf(ctx, k.dismissed)
+	if err != nil {
+		return err
+	}
+	differing, err := k.repairLateRows(ctx, append(found, k.withRow...))
+	k.withRow, k.dismissed = nil, nil
+
+	// The count outlasts this leader, and keeps a dry run from ending the doubt.
+	if differing > 0 {
+		k.window.parts[0].counts.InFlight += uint64(differing)
+	}
+	return err
 }
 
 // sleep waits until a suspect is old enough, or the relay may have read further.
@@ -271,8 +297,11 @@ func (k *keyPhase) remember(key string) bool {
 // count adds the outcome of a suspected key to its part.
 func (k *keyPhase) count(part *keyPart, s *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
 	part.open--
-	if outcome == compare.InFlight && k.needed() && seen.MayBeOrphan() { // the need ends, so nothing else would look at this key
+	if outcome == compare.InFlight && (k.needed() || k.endsDoubt) && seen.MayBeOrphan() { // nothing else would look at this key
 		outcome = compare.Confirmed
+	}
+	if outcome != compare.Confirmed && k.seeksLateRows() {
+		k.dismissed = append(k.dismissed, s.Key)
 	}
 	switch {
 	case outcome == compare.InFlight:

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -13,11 +14,13 @@ import (
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
-// A question about keys without a row ends by itself when each of them has been seen to be gone, or to have a row. A key that appears
-// later cannot have missed a change, so visitors who keep creating others do not prolong it. A key whose expiry is extended stays.
+// A question about keys without a row ends by itself when each of them has been seen to be gone, or has got a row and then an event. The
+// row may have come without one, as from a dump, so it does not show that its key is fresh. A key that appears later cannot have missed a
+// change, so visitors who keep creating others do not prolong the question. A key whose expiry is extended stays.
 //
 // The reconciliation remembers the names of the keys. If they are too many, or a former leader has asked, it goes through Redis once more,
-// and awaits one batch after another. So a question costs at most one further scan in each term, however long it lasts.
+// and awaits one batch after another. That scan cannot tell which keys have got a row since the question, so a last one looks for
+// late rows. A question thus costs one further scan in each term however long it lasts, and one at its end.
 
 const (
 	recheckEveryMin = 2 * time.Second
@@ -35,18 +38,24 @@ func asksAboutOrphans(p fsm.Reconciliation) bool {
 
 // awaitOrphans ends a question when its keys are gone. keys is nil if they are not known. It returns when ctx ends at the latest.
 func (t *Task) awaitOrphans(ctx context.Context, record fsm.Reconciliation, keys []string) {
+	compared := t.comparedRowsOf(record.ID)
 	for {
 		p, err := t.orphanReader(ctx, record)
+		if err == nil {
+			p.compared = compared
+		}
 		if err == nil && keys != nil {
 			err = p.awaitGone(ctx, keys)
 		} else if err == nil {
-			err = p.awaitAllGone(ctx)
+			if err = p.awaitAllGone(ctx); err == nil {
+				err = p.repairAllLateRows(ctx)
+			}
 		}
 
 		answer := fsm.ApproveReconciliation{ID: record.ID, Keep: true, Gone: true, WallMs: uint64(time.Now().UnixMilli())}
 		if err == nil && t.mayPropose(answer) {
 			if result, err := p.propose(ctx, answer); err == nil && !result.Refused() {
-				p.logger.Info("the keys that awaited approval are gone or have rows, so the reconciliation is done")
+				p.logger.Info("the keys that awaited approval are gone or are being repaired, so the reconciliation is done")
 				return
 			}
 		}
@@ -67,10 +76,10 @@ func (t *Task) mayPropose(c fsm.Command) bool {
 	return level == nil || fsm.Op{Command: c}.For(level()).Level() <= level()
 }
 
-// orphanReader returns a reconciliation that only reads, by the same rules as the given one.
+// orphanReader returns a reconciliation that reads by the same rules as the given one, and logs no checkpoint.
 func (t *Task) orphanReader(ctx context.Context, record fsm.Reconciliation) (*reconciliation, error) {
 	p := &reconciliation{config: t.config, log: t.Log, logger: t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping),
-		progress: &progress{}, logged: record}
+		progress: &progress{}, logged: record, removals: t.removals}
 	if err := p.prepare(ctx, t.Parts); err != nil {
 		return nil, err
 	}
@@ -104,7 +113,41 @@ func (p *reconciliation) awaitAllGone(ctx context.Context) error {
 	return nil
 }
 
-// awaitGone returns nil when each key has been absent, or has had a row, at some time.
+// repairAllLateRows goes through all keys, and repairs those whose rows this leader has not compared.
+func (p *reconciliation) repairAllLateRows(ctx context.Context) error {
+	for at := (fsm.KeyCursor{}); !ended(at); {
+		keys, next, err := p.keyPage(ctx, at, cmp.Or(p.logged.RateMax, orphanScanRate))
+		if err != nil {
+			return err
+		}
+		at = next
+
+		found, err := p.comparer.RowsOf(ctx, keys)
+		if err != nil {
+			return err
+		}
+		if _, err := p.repairLateRows(ctx, found); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// repairArrived gives an event to each row that one of some doubted keys has got.
+func (p *reconciliation) repairArrived(ctx context.Context, keys []string) error {
+	found, err := p.comparer.RowsOf(ctx, keys)
+	if err != nil {
+		return err
+	}
+
+	rows := make([]fsm.RowRef, len(found))
+	for i, x := range found {
+		rows[i] = x.Ref
+	}
+	return p.enqueueRepairs(ctx, rows)
+}
+
+// awaitGone returns nil when each key has been absent at some time, or has got a row and an event.
 func (p *reconciliation) awaitGone(ctx context.Context, keys []string) error {
 	for since := time.Now(); ; {
 		if err := p.admit(ctx); err != nil {
@@ -118,6 +161,15 @@ func (p *reconciliation) awaitGone(ctx context.Context, keys []string) error {
 			found, err := p.comparer.OrphansAmong(ctx, batch)
 			if err != nil {
 				return err
+			}
+
+			isOrphan := func(key string) bool {
+				return slices.ContainsFunc(found, func(x compare.Orphan) bool { return x.Key == key })
+			}
+			if len(found) < len(batch) {
+				if err := p.repairArrived(ctx, slices.DeleteFunc(slices.Clone(batch), isOrphan)); err != nil {
+					return err
+				}
 			}
 
 			// A visitor may soon create the same key again, so the next reading comes right after an expiry.
@@ -138,8 +190,19 @@ func (p *reconciliation) awaitGone(ctx context.Context, keys []string) error {
 	}
 }
 
-// orphanPage scans the next keys, and returns those without a row. After a restart of the target, it begins with the first key.
+// orphanPage scans the next keys, and returns those without a row.
 func (p *reconciliation) orphanPage(ctx context.Context, at fsm.KeyCursor, perSecond uint64) ([]compare.Orphan, fsm.KeyCursor, error) {
+	keys, next, err := p.keyPage(ctx, at, perSecond)
+	if err != nil {
+		return nil, at, err
+	}
+
+	found, err := p.comparer.OrphansAmong(ctx, keys)
+	return found, next, err
+}
+
+// keyPage scans the next keys. After a restart of the target, it begins with the first key.
+func (p *reconciliation) keyPage(ctx context.Context, at fsm.KeyCursor, perSecond uint64) ([]string, fsm.KeyCursor, error) {
 	scanner := rediscache.Scanner{Target: p.sweeper, Pattern: patternOf(p.mapping.Prefixes()), Cursor: at.Cursor, Life: at.Life}
 	defer scanner.Close()
 
@@ -157,12 +220,7 @@ func (p *reconciliation) orphanPage(ctx context.Context, at fsm.KeyCursor, perSe
 	if err == nil && perSecond > 0 {
 		err = pause.For(ctx, time.Duration(looked)*time.Second/time.Duration(perSecond))
 	}
-	if err != nil {
-		return nil, at, err
-	}
-
-	found, err := p.comparer.OrphansAmong(ctx, keys)
-	return found, fsm.KeyCursor{Life: scanner.Life, Cursor: scanner.Cursor}, err
+	return keys, fsm.KeyCursor{Life: scanner.Life, Cursor: scanner.Cursor}, err
 }
 
 // Orphans returns a page of the keys that have no row now, by the rules of a reconciliation. The first page has the zero cursor, and the

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
+	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
@@ -66,6 +67,10 @@ type reconciliation struct {
 	suspectsAll bool     // it takes the keys that it cannot compare for stale
 	asked       []string // all keys whose deletion awaits approval; nil if they are not all known
 
+	endsDoubt bool          // it runs for a need, or its result would end a gap or an earlier finding
+	unproven  bool          // a difference has got neither a verdict nor an event, so a dry run shows nothing
+	compared  *comparedRows // see late.go
+
 	renewsExpiry bool // see needsExpiry
 	relapses     *compare.Relapses
 }
@@ -79,7 +84,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
-			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision),
+			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision), compared: t.comparedRowsOf(record.ID),
 			shared: t.shared, removals: t.removals, incidents: t.Incidents}
 		p.setPace()
 		err := p.work(ctx, t.Parts)
@@ -185,6 +190,10 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	if p.suspectsAll = suspectsAll(p.logged, record); !p.suspectsAll {
 		p.mapping = readablePart(p.mapping)
 	}
+	p.log.View(func(s *fsm.State) {
+		p.endsDoubt = health.FollowsMissedChanges(p.logged, record) || health.IsInDoubt(s, record)
+	})
+	p.unproven = p.logged.Counts.InFlight > 0 // whoever has logged these rows has not said why
 	p.index = record.Index
 	p.sweeper = parts.Sweepers[record.Target]
 	if err := p.suits(); err != nil {
@@ -330,8 +339,18 @@ func (p *reconciliation) estimateRows(ctx context.Context) {
 
 // finish ends the reconciliation in the log.
 func (p *reconciliation) finish(ctx context.Context, reason string) error {
-	_, err := p.propose(ctx, fsm.FinishReconciliation{ID: p.logged.ID, Reason: reason, Keep: true, Blind: p.blind})
+	end := fsm.FinishReconciliation{ID: p.logged.ID, Reason: reason, Keep: p.isEvidence(), Blind: p.blind, SkipsUncached: p.logged.Recheck}
+	_, err := p.propose(ctx, end)
 	return err
+}
+
+// isEvidence reports whether the mapping may keep the result. That ends its doubts, so each doubted key must have got a verdict.
+func (p *reconciliation) isEvidence() (covers bool) {
+	p.log.View(func(s *fsm.State) { covers = health.CoversDoubts(s, p.logged) })
+
+	lacksVerdicts := p.unproven || p.logged.Keys.InFlight > 0
+	wouldClear := p.endsDoubt && p.logged.Mode == fsm.ReconciliationDryRun && p.logged.Divergent() == 0
+	return covers && !(wouldClear && lacksVerdicts)
 }
 
 // propose repeats a command until its outcome is known. That is safe for all commands of this package: a checkpoint

@@ -120,7 +120,7 @@ func (t *timetable) sooner(at time.Time) {
 // take starts the slot's reconciliation. The state stores the last slot, so a slot is tried again only if that failed.
 func (s *scheduler) take(ctx context.Context, t *timetable, x fsm.Schedule, slot, now time.Time) {
 	t.quiet = now // until the state has the slot
-	results, err := s.log.Propose(ctx, fsm.Op{Command: fsm.StartReconciliation{Mapping: x.Mapping, Slot: uint64(slot.UnixMilli())}})
+	results, err := s.log.Propose(ctx, fsm.Op{Command: fsm.StartReconciliation{Mapping: x.Mapping, Slot: uint64(slot.UnixMilli()), SparesFindings: true}})
 	if err != nil {
 		return // the next call finds out
 	}

@@ -47,6 +47,8 @@ type spotShared struct {
 	changed    [][]string    // rows whose keys did not follow a recent change
 	rowsWithin time.Duration // see spot.Report.Within
 	keysWithin time.Duration
+
+	scannedSince time.Time // the last complete pass of the thorough scan began then
 }
 
 // minuteCounts has the counts of one minute since the epoch.

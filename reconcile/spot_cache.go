@@ -45,6 +45,7 @@ type spotCache struct {
 	exampleLoggedAt    time.Time
 
 	notComparable   string
+	notComparablePK []string
 	notComparableAt time.Time
 
 	otherMembers []string  // see spot.Report
@@ -174,10 +175,18 @@ func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
 		case result.Differs():
 			differing = append(differing, rows[i].Key)
 		case result.Verdict == mapping.NotComparable && !result.LeftOut:
-			c.notComparable, c.notComparableAt = result.Why, time.Now()
+			c.noteNotComparable(result.Why, &rows[i])
 		}
 	}
 	return c.suspect(ctx, differing, false)
+}
+
+// noteNotComparable notes a row that can have no key or no value. The row may be nil.
+func (c *spotCache) noteNotComparable(why string, row *mapping.Row) {
+	c.notComparable, c.notComparablePK, c.notComparableAt = why, nil, time.Now()
+	if row != nil {
+		c.notComparablePK = row.PK
+	}
 }
 
 // looked notes a look at rows of the table that has succeeded.
@@ -258,7 +267,10 @@ func (c *spotCache) publish() {
 		if decided && values == 0 && seenSince.After(c.untrackedAt) {
 			c.untrackedAt = time.Time{}
 		}
-		if decided && orphans == 0 && time.Since(c.untrackedOrphansAt) > max(c.shared.keysWithin, spotRest) {
+		// A scan must have passed all keys, and the last of them must have had their turn. Without SCAN, nothing could show more.
+		scannedSince := c.shared.scannedSince.After(c.untrackedOrphansAt) || c.shared.report.Unseen != ""
+		hadTurn := time.Since(c.untrackedOrphansAt) > max(c.shared.keysWithin, spotRest)
+		if decided && orphans == 0 && scannedSince && hadTurn {
 			c.untrackedOrphansAt = time.Time{}
 		}
 
@@ -272,7 +284,10 @@ func (c *spotCache) publish() {
 		r.Wrong = wrong
 		r.Repairing = c.repairing || wrong && !c.isWrong()
 		r.Example = c.example
-		r.NotComparable = c.notComparable
+		r.NotComparable, r.NotComparablePK = c.notComparable, c.notComparablePK
+		if decided {
+			r.SeenSince = seenSince
+		}
 		r.Relapsed = relapsed
 		if time.Since(c.keptAt) > 2*max(c.shared.keysWithin, spotRest) {
 			c.kept = ""

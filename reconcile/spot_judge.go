@@ -165,8 +165,7 @@ func (c *spotCache) conclude(suspect *compare.Suspect, outcome compare.Outcome, 
 		c.relapsedAt = time.Now()
 	}
 	if outcome == compare.Dismissed && seen.Verdict == mapping.NotComparable {
-		c.notComparable = seen.Why
-		c.notComparableAt = time.Now()
+		c.noteNotComparable(seen.Why, seen.Row)
 	}
 
 	if outcome == compare.Dismissed || s.wrong == nil {

@@ -43,6 +43,7 @@ type keyScan struct {
 	looked    uint64    // in this pass
 	notBefore time.Time
 	lastPass  time.Duration
+	lastBegan time.Time // of the last complete pass
 }
 
 // passTime returns how long a pass over some keys takes, judging by an estimate in seconds, by this pass and by the last one.
@@ -104,6 +105,7 @@ func (s *spotScanner) step(ctx context.Context) {
 			if rediscache.LacksRight(err) {
 				t.shared.report.Unseen = spotsMayNotScan
 			}
+			t.shared.scannedSince = s.thorough.lastBegan
 			own := pass
 			if samples && t.fitsSample() {
 				own = min(pass, samplingPass)
@@ -184,7 +186,7 @@ func (s *spotScanner) advance(ctx context.Context, scan *keyScan, takers []taker
 	scan.notBefore = began.Add(time.Duration(looked) * time.Second / time.Duration(perSecond))
 	if scan.Cursor == 0 {
 		scan.notBefore = slices.MaxFunc([]time.Time{scan.notBefore, scan.began.Add(spotRest)}, time.Time.Compare)
-		scan.lastPass = time.Since(scan.began)
+		scan.lastPass, scan.lastBegan = time.Since(scan.began), scan.began
 	}
 	return nil
 }

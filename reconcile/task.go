@@ -85,6 +85,7 @@ type Task struct {
 	standing map[uint64]Progress  // running reconciliations that do not work at present
 
 	relapses map[uint64]*compare.Relapses // by the revision of a mapping
+	compared map[uint64]*comparedRows     // by unfinished reconciliation
 }
 
 // New returns a task. It checks the configuration, and starts nothing.
@@ -102,8 +103,8 @@ func New(config Config, parts Parts) (*Task, error) {
 		parts.Clock = time.Now
 	}
 	return &Task{config: config, Parts: withLegacyFeatures(parts), shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
-		relapses: map[uint64]*compare.Relapses{},
-		under:    map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
+		relapses: map[uint64]*compare.Relapses{}, compared: map[uint64]*comparedRows{},
+		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
 }
 
 // Name is the task's name in logs.
@@ -114,6 +115,7 @@ func (t *Task) Name() string { return "reconcile" }
 func (t *Task) Run(ctx context.Context) error {
 	wake, stop := t.Log.Watch("reconciliations", "")
 	defer stop()
+	defer t.forgetComparedRows(nil)
 	group, ctx := errgroup.WithContext(ctx)
 	s := &supervisor{task: t, group: group, ended: make(chan ending), active: map[uint64]context.CancelFunc{},
 		asking: map[uint64]context.CancelFunc{}, windows: windows{}}
@@ -210,14 +212,20 @@ func (s *supervisor) adjust(ctx context.Context) (timed bool) {
 // followQuestions keeps one goroutine for each reconciliation that asks about keys without a row. It does not count for the limit.
 func (s *supervisor) followQuestions(ctx context.Context, last ending) {
 	open := map[uint64]fsm.Reconciliation{}
+	var unfinished []uint64
 	s.task.Log.View(func(state *fsm.State) {
 		state.Reconciliations(0, func(p fsm.Reconciliation) bool {
+			if p.State == fsm.ReconciliationRunning || p.State == fsm.ReconciliationPaused || p.State == fsm.ReconciliationAwaitingApproval {
+				unfinished = append(unfinished, p.ID)
+			}
 			if asksAboutOrphans(p) && s.active[p.ID] == nil { // otherwise its keys are still to be handed over
 				open[p.Index] = p
 			}
 			return true
 		})
 	})
+
+	s.task.forgetComparedRows(unfinished)
 
 	for index, cancel := range s.asking {
 		if _, isOpen := open[index]; !isOpen {

@@ -85,6 +85,8 @@ type Cache struct {
 
 	TargetFull bool `json:"target_full,omitempty" doc:"The cache cannot become current until Redis has room for the keys that were left out. It is also set while the reason names a more urgent problem"`
 
+	UncachedRow string `json:"uncached_row,omitempty" doc:"Values that identify a row which cannot be cached, for people. Barriers do not cover such a row. Only for callers who may operate the cache"`
+
 	Incident *Incident    `json:"incident,omitempty" doc:"The failure of a server that is behind the reason"`
 	Pause    *OutboxPause `json:"pause,omitempty" doc:"With the reason paused, if the caller may read what was paused"`
 }

@@ -188,11 +188,8 @@ func rowWithoutKey(s *scene) string {
 	s.exec("CREATE TABLE @_roles (kind VARCHAR(50), id INT, PRIMARY KEY (kind, id))")
 	s.quiesce("cache add @_roles --escape none", 0)
 	s.exec("INSERT INTO @_roles VALUES ('Admin::User', 1)")
-	if s.way == api.WayBinlog {
-		s.awaitWhy("@_roles", "cannot have a key")
-	} else {
-		s.awaitWhy("@_roles", "quiesce_refused")
-	}
+	s.awaitWhy("@_roles", "Admin::User")
+	s.quiesce("cache wait @_roles", 0)
 	s.quiesce("cache rm @_roles --keys", 0)
 	s.judge(lostData)
 	return reported

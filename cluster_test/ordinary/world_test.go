@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	ownsql "github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // size has what differs between the whole suite and its short form.
@@ -24,6 +25,9 @@ type size struct {
 	quiet  time.Duration // without events, for comparison
 
 	missLasts time.Duration // for which readers cache that a row does not exist
+
+	triggers          bool // the source also has an outbox account
+	withoutSpotChecks bool
 }
 
 var (
@@ -119,8 +123,15 @@ func newWorld(t *testing.T, s size) *world {
 	if *nodesOf != "" {
 		options.Binary = harness.Build(t, harness.Checkout(t, *nodesOf), "cmd/node")
 	}
+	if s.triggers {
+		services.ExecAll(t, w.db, ownsql.OutboxTables...)
+		options.Outbox = options.MySQL
+	}
+	if s.withoutSpotChecks {
+		options.Settings = map[string]string{"reconcile": "{spot_checks_per_second: 0}"}
+	}
 	w.cluster = harness.Start(t, options)
-	w.operator = w.cluster.Shell()
+	w.operator = w.cluster.Shell().With("QUIESCE_MYSQL_DSN=" + w.pair.MySQLDSN)
 
 	w.client, err = client.New(w.cluster.Config())
 	w.must(err)

@@ -87,7 +87,8 @@ func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice 
 func lastReconciliations(s *fsm.State) map[string]fsm.Reconciliation {
 	last := map[string]fsm.Reconciliation{}
 	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
-		if p.State == fsm.ReconciliationDone {
+		isDiscarded := p.Recheck && p.Divergent() > 0 // the next recheck deletes it
+		if p.State == fsm.ReconciliationDone && !isDiscarded {
 			last[p.Mapping] = p
 		}
 		return true

@@ -15,6 +15,8 @@
 //   - A condition is reported when it begins and when it ends. In between it is reported only if it has grown and
 //     Repeat has passed. (TestTask_TellsTheBeginningTheGrowthAndTheEnd) Alertmanager also hears of it while it is
 //     unchanged, because it ends alerts that are not renewed. (TestFormat_OnlyAlertmanagerHearsAnUnchangedConditionAgain)
+//   - A condition does not end while its cause may be left. (TestTask_DeadLetterThatIsTriedAgainIsNotResolved,
+//     TestTask_DivergenceOutlastsAComparisonOfOtherRows)
 //   - A hook that hangs delays neither other hooks nor deliveries. (TestTask_HookThatHangsHoldsUpNobodyElse)
 //   - Notices name mappings and classes of failure, never values or keys of rows.
 //

@@ -64,10 +64,14 @@ func (t *Task) Run(ctx context.Context) error {
 	ticker := time.NewTicker(t.cfg.Every)
 	defer ticker.Stop()
 	var wrong outOfStep
+	var earlier lingering
 	for ctx.Err() == nil {
 		var now map[subject]Notice
 		at := t.log.Now()
-		t.log.View(func(s *fsm.State) { now = conditions(s, at, least) })
+		t.log.View(func(s *fsm.State) {
+			now = conditions(s, at, least)
+			earlier.keep(s, now)
+		})
 		wrong = wrong.observe(t.caches.Status(""), now)
 		for _, teller := range tellers {
 			teller.hear(maps.Clone(now))

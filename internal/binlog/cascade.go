@@ -147,7 +147,7 @@ func (t *watched) addKeys(into *changes, v version, exists bool) {
 			cells[i] = v[slices.Index(t.tracked, strings.ToLower(c.Name))]
 		}
 		if why := into.addRow(m, cells); exists {
-			into.noteUnkeyed(m, why)
+			into.noteUnkeyed(m, cells, why)
 		}
 	}
 }

@@ -371,12 +371,9 @@ func (s *Stream) held() []Held {
 // told from one that is unknown.
 func (s *Stream) prepare() error {
 	s.limitHeld()
-	for name := range s.found.unkeyed { // the reconciliation after the commit reports the row
-		s.found.need(name, causeXA)
-	}
 
 	h := Held{XID: s.current.xid, Keys: s.found.keys, Whole: slices.Sorted(maps.Keys(s.found.whole))}
-	s.found = changes{shards: s.found.shards}
+	s.found = changes{shards: s.found.shards, unkeyed: s.found.unkeyed}
 	s.current.xa = false // so that these are published
 	return s.end(func(all []Held) []Held {
 		if all = without(all, h.XID); len(all) < s.request.HeldMax {

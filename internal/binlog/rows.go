@@ -307,6 +307,6 @@ func (s *Stream) readKey(ctx context.Context, k *keyReader, image, before []fiel
 	case why != "" && k.outdated:
 		into.need(k.name, "the table changed: "+why)
 	case exists: // a former row without a key has none in the cache either
-		into.noteUnkeyed(k.followed, why)
+		into.noteUnkeyed(k.followed, k.cells, why)
 	}
 }

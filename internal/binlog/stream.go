@@ -1,7 +1,6 @@
 package binlog
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -57,9 +56,9 @@ type Request struct {
 // Batch has what a stream has read since the batch before.
 type Batch struct {
 	Keys    []Key
-	Whole   map[string]Cause  // mappings of which any row may have changed
-	Unkeyed map[string]string // mappings that have got a row for which no event can be made, with the reason
-	Shards  []ShardChange     // none of them comes later than the first key of its table
+	Whole   map[string]Cause              // mappings of which any row may have changed
+	Unkeyed map[string]mapping.UnkeyedRow // by mapping: a changed row that cannot have a key
+	Shards  []ShardChange                 // none of them comes later than the first key of its table
 
 	Position string    // after the last transaction that has been read to its end
 	Held     []Held    // at that position
@@ -100,7 +99,7 @@ type Cause struct {
 type changes struct {
 	keys    []Key
 	whole   map[string]Cause
-	unkeyed map[string]string
+	unkeyed map[string]mapping.UnkeyedRow
 	shards  []ShardChange
 }
 
@@ -131,14 +130,14 @@ func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
 }
 
 // noteUnkeyed notes that a row exists for which no event can be made. It does nothing without a reason.
-func (c *changes) noteUnkeyed(m followed, why string) {
-	if why == "" || c.unkeyed[m.name] != "" {
+func (c *changes) noteUnkeyed(m followed, cells []mapping.Cell, why string) {
+	if why == "" || c.unkeyed[m.name].Why != "" {
 		return
 	}
 	if c.unkeyed == nil {
-		c.unkeyed = map[string]string{}
+		c.unkeyed = map[string]mapping.UnkeyedRow{}
 	}
-	c.unkeyed[m.name] = "a row of table " + cmp.Or(m.shard, m.rule.Spec().Table) + " cannot have a key: " + why
+	c.unkeyed[m.name] = m.rule.UnkeyedRowOf(m.rule.WithShard(cells, m.label), why)
 }
 
 func (c *changes) need(name, why string) { c.add(name, Cause{Text: why}) }

@@ -176,6 +176,12 @@ func (s Spec) UsedKeyColumns() []string {
 	return nil
 }
 
+// HasTableKeys reports whether the mapping has keys that no row names: those under a prefix, or of a template without a column.
+func (s Spec) HasTableKeys() bool {
+	isConstant := func(text string) bool { return len(TemplateColumns(text, s.keyColumns())) == 0 }
+	return len(s.Prefixes) > 0 || slices.ContainsFunc(s.Templates(), isConstant)
+}
+
 // OverdueAfter is how long a change may wait for the transactions that were open at its time,
 // before its cache no longer counts as in step.
 const OverdueAfter = 20 * time.Second

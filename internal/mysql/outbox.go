@@ -74,7 +74,7 @@ type OutboxRow struct {
 	PK      []byte
 	OldKey  []byte
 	NewKey  []byte
-	TooLong bool // a key is longer than OutboxKeyBytesMax, and the keys were not read
+	TooLong bool // a key is longer than OutboxKeyBytesMax, and that key was not read
 }
 
 // OutboxBatch has the first rows of the outbox table.
@@ -100,7 +100,7 @@ func (o *OutboxSource) Read(ctx context.Context, limit int) (OutboxBatch, error)
 	bounded, cancel := context.WithTimeout(ctx, o.source.queryTimeout)
 	defer cancel()
 	const n = OutboxKeyBytesMax
-	rows, err := o.source.pool.QueryContext(bounded, selectOutbox, n, n, n, n, limit)
+	rows, err := o.source.pool.QueryContext(bounded, selectOutbox, n, n+1, n+1, n+1, limit)
 	if err != nil {
 		return OutboxBatch{}, o.wrap(ctx, err)
 	}
@@ -133,8 +133,10 @@ func scanOutbox(rows *sql.Rows) (OutboxBatch, error) {
 			batch.Oldest = time.Duration(max(age.Int64, 0)) * time.Microsecond
 		}
 		row.ID, row.Mapping, row.TooLong = id.V, mapping.String, tooLong.Bool
-		if row.TooLong {
-			row.PK, row.OldKey, row.NewKey = nil, nil, nil
+		for _, key := range []*[]byte{&row.PK, &row.OldKey, &row.NewKey} {
+			if len(*key) > OutboxKeyBytesMax {
+				*key = nil
+			}
 		}
 		batch.Rows = append(batch.Rows, row)
 	}

@@ -49,6 +49,9 @@ func edgeError(err error) error {
 		for _, f := range invalid.Faults {
 			out.Faults = append(out.Faults, api.Fault{Field: f.Field, Reason: f.Reason})
 		}
+		if unkeyed, isUnkeyed := errors.AsType[*mapping.UnkeyedError](err); isUnkeyed {
+			return &mapping.UnkeyedError{Row: unkeyed.Row, Err: out}
+		}
 		return out
 	}
 

@@ -31,7 +31,8 @@ type readers struct {
 }
 
 func openReaders(cfg config.Config, servers *servers, log taskLog, mappings catalog.Mappings, tables *catalog.TableChecks,
-	delivery *outbox.Task, progress chan<- struct{}, incidents *incident.Board, logger *slog.Logger) (*readers, error) {
+	delivery *outbox.Task, progress chan<- struct{}, incidents *incident.Board, noteUnkeyed func(string, mapping.UnkeyedRow),
+	logger *slog.Logger) (*readers, error) {
 	binlogs, err := openBinlogs(servers)
 	if err != nil {
 		return nil, err
@@ -42,13 +43,13 @@ func openReaders(cfg config.Config, servers *servers, log taskLog, mappings cata
 		readsRows[name] = source.Binlog.ReadRows
 	}
 	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Logger: logger,
-		Deliver: delivery.DeliverNow, DeliverImages: delivery.DeliverImages, Remove: delivery.RemoveNow,
+		Deliver: delivery.DeliverNow, DeliverImages: delivery.DeliverImages, Remove: delivery.RemoveNow, NoteUnkeyed: noteUnkeyed,
 		ReadsRows: readsRows, Level: log.Level, Shards: servers.shards, Progress: progress, Incidents: incidents})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))
 	}
 
-	relays, err := relay.New(cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed},
+	relays, err := relay.New(cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed}, NoteUnkeyed: noteUnkeyed,
 		Sources: servers.relayServers(), Logger: logger, Unused: captures.CapturesAll, Level: log.Level, Progress: progress, Incidents: incidents})
 	if err != nil {
 		return nil, errors.Join(err, closeBinlogs(binlogs))

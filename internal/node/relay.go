@@ -58,10 +58,15 @@ func (m rowMapper) Keys(ctx context.Context, record fsm.Mapping, row relay.Keys)
 	if errors.As(err, &invalid) && m.changed(record.Name) != "" { // the key belongs to the changed table
 		return nil, fmt.Errorf("%w: %s", relay.ErrWhole, m.changed(record.Name))
 	}
-	if errors.As(err, &invalid) {
-		return keys, fmt.Errorf("%w: %s: %s", relay.ErrKey, invalid.Faults[0].Field, invalid.Faults[0].Reason)
+	if invalid == nil {
+		return keys, err
 	}
-	return keys, err
+
+	refusal := fmt.Errorf("%w: %s: %s", relay.ErrKey, invalid.Faults[0].Field, invalid.Faults[0].Reason)
+	if unkeyed, isUnkeyed := errors.AsType[*mapping.UnkeyedError](err); isUnkeyed {
+		return keys, &mapping.UnkeyedError{Row: unkeyed.Row, Err: refusal}
+	}
+	return keys, refusal
 }
 
 // relaysView implements httpapi.Relays.

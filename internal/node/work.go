@@ -176,7 +176,8 @@ func (w *wiring) openCatalog() {
 // openCapture builds the readers of binary logs and outbox tables. If a later step fails, [work.close] closes them.
 func (w *wiring) openCapture() (err error) {
 	w.delivery.SignalProgress(w.progress)
-	w.readers, err = openReaders(w.servers.cfg, w.servers, w.log, w.mappings, w.tableChecks, w.delivery, w.progress, w.incidents, w.logger)
+	noteUnkeyed := func(name string, row mapping.UnkeyedRow) { w.caches.NoteUnkeyed(name, row) } // health is built later
+	w.readers, err = openReaders(w.servers.cfg, w.servers, w.log, w.mappings, w.tableChecks, w.delivery, w.progress, w.incidents, noteUnkeyed, w.logger)
 	return err
 }
 

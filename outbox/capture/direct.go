@@ -15,7 +15,7 @@ const deliveredEvery = 200 * time.Millisecond
 
 // deliver delivers the keys of a visible batch without events where that is possible, and returns the others.
 func (s *session) deliver(ctx context.Context, b binlog.Batch) []binlog.Key {
-	onlyKeys := len(b.Whole)+len(b.Unkeyed)+len(b.Reshaped) == 0 && b.Dependencies == nil
+	onlyKeys := len(b.Whole)+len(b.Reshaped) == 0 && b.Dependencies == nil
 	if !onlyKeys {
 		return b.Keys
 	}

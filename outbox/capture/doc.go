@@ -16,7 +16,7 @@
 //	C2 A change is delivered or logged only when it is visible, so its delivery reads the new row.
 //	   (TestVisible_CommitThatIsHeldBackIsAwaited)
 //	C3 A change that names no keys, or that was missed, makes its mappings need reconciliation. A row that cannot have a key
-//	   gives its mapping a miss.
+//	   is only reported, and its former key is delivered. (TestKeys_RowThatCannotHaveOneIsOnlyReported)
 //	C4 A comparison vouches for a mapping only if it began after capture did. An earlier one makes the mapping need another.
 //	   (TestBegin_ComparisonBeforeCaptureDoesNotCount)
 //	C5 [Task.Drained] returns true only if the log has been read, and delivered or logged, up to a head that was taken after

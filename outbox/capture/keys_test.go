@@ -136,7 +136,7 @@ func TestKeys_RowImagesThatLackColumns(t *testing.T) {
 	w.expect("", "byk", "lacks key column k")
 }
 
-func TestKeys_RowThatCannotHaveOneIsAMissAtOnce(t *testing.T) {
+func TestKeys_RowThatCannotHaveOneIsOnlyReported(t *testing.T) {
 	t.Parallel()
 	const columns = " (id INT PRIMARY KEY, k VARCHAR(255) COLLATE utf8mb4_bin)"
 	w := newWorld(t, "CREATE TABLE roles"+columns, "CREATE TABLE words"+columns, "CREATE TABLE mended"+columns, "CREATE TABLE nulls"+columns,
@@ -145,14 +145,20 @@ func TestKeys_RowThatCannotHaveOneIsAMissAtOnce(t *testing.T) {
 		w.put(spec)
 	}
 	w.follow()
-	w.exec("INSERT INTO roles VALUES (1, 'Admin::User')", "INSERT INTO words VALUES (1, REPEAT('語', 200))", "INSERT INTO nulls VALUES (1, NULL)",
-		"DELETE FROM mended WHERE id = 1", "UPDATE mended SET k = 'c'")
-	w.expect(`mended["c","2"]`)
-	for name, want := range map[string]string{"roles": "cannot have a key", "words": "cannot have a key", "mended": "", "nulls": ""} {
+	w.exec("INSERT INTO roles VALUES (1, 'Admin::User')", "INSERT INTO words VALUES (1, 'a')", "UPDATE words SET k = REPEAT('語', 200)",
+		"INSERT INTO nulls VALUES (1, NULL)", "DELETE FROM mended WHERE id = 1", "UPDATE mended SET k = 'c'")
+	w.exec("XA START 'x'", "INSERT INTO roles VALUES (2, 'Admin::Guest')", "XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'")
+	w.expect(`mended["c","2"] words["a"]`)
+
+	for name, want := range map[string]string{"roles": "Admin::", "words": "語", "mended": "", "nulls": ""} {
+		noted, _ := w.unkeyed.Load(name)
+		row, isNoted := noted.(mapping.UnkeyedRow)
+		if isNoted != (want != "") || (isNoted && !strings.HasPrefix(row.Values[0], want)) {
+			t.Errorf("%s: got the row %+v, want one with %q", name, row, want)
+		}
 		w.log.View(func(s *fsm.State) {
-			m, _ := s.Mapping(name)
-			if (m.Miss == nil) != (want == "") || m.Miss != nil && !strings.Contains(m.Miss.Cause, want) {
-				t.Errorf("%s has the miss %+v", name, m.Miss)
+			if m, _ := s.Mapping(name); m.Miss != nil {
+				t.Errorf("%s has the miss %+v, want none", name, m.Miss)
 			}
 		})
 	}

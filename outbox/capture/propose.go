@@ -11,27 +11,12 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
-	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // This file turns the batches of a session into commands of the Raft log.
-
-// logUnkeyed marks the mappings that have rows without a key. It must come before the position passes those.
-func (s *session) logUnkeyed(ctx context.Context, b binlog.Batch) error {
-	for name, why := range b.Unkeyed {
-		result, err := s.propose(ctx, observe.Gap(name, fitCause(why)))
-		if err != nil {
-			return err
-		}
-		if result.Refused() && result.Code != fsm.CodeMappingNotFound {
-			return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
-		}
-	}
-	return nil
-}
 
 // fitCause returns a cause as the replicated state can hold it.
 func fitCause(why string) string { return text.Clip(strings.ToValidUTF8(why, "?"), fsm.ErrorBytesMax) }

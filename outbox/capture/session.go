@@ -290,6 +290,12 @@ func (s *session) processBatch(ctx context.Context) error {
 		return err
 	}
 
+	if s.task.NoteUnkeyed != nil {
+		for name, row := range b.Unkeyed {
+			s.task.NoteUnkeyed(name, row)
+		}
+	}
+
 	// Deliver directly where that is possible. The keys that remain in the batch become events or fan-outs.
 	var parents []binlog.Key
 	b.Keys, parents = s.lookUpChildren(ctx, b.Keys)
@@ -301,9 +307,6 @@ func (s *session) processBatch(ctx context.Context) error {
 
 	// Events, needs and the position share one command, so a leader that dies here loses nothing (C1).
 	if hasChanges(b) || s.positionDue(b) || s.removedAreDue() {
-		if err := s.logUnkeyed(ctx, b); err != nil {
-			return err
-		}
 		if err := s.log(ctx, b, needs, identify); err != nil {
 			return err
 		}
@@ -359,5 +362,5 @@ func (s *session) reportProgress(ctx context.Context, b binlog.Batch) error {
 }
 
 func hasChanges(b binlog.Batch) bool {
-	return len(b.Keys)+len(b.Whole)+len(b.Unkeyed)+len(b.Reshaped)+len(b.Shards) > 0
+	return len(b.Keys)+len(b.Whole)+len(b.Reshaped)+len(b.Shards) > 0
 }

@@ -66,6 +66,8 @@ type Parts struct {
 	DeliverImages func(ctx context.Context, rows []fsm.RowRef, images []*mapping.Image, asOf time.Time) (rest []fsm.RowRef, outdated bool)
 	// Remove is like Deliver, for the rows of adopted caches: see outbox.Task.RemoveNow. It may be nil.
 	Remove func(ctx context.Context, rows []fsm.RowRef) (rest []fsm.RowRef)
+	// NoteUnkeyed is told of a changed row that cannot have a key. It may be nil.
+	NoteUnkeyed func(name string, row mapping.UnkeyedRow)
 	// ReadsRows has the sources whose rows are always read, and never taken from the log.
 	ReadsRows map[string]bool
 	// Level returns the level of the log that is in use, on which the stored texts depend. nil means fsm.Level.

@@ -43,6 +43,8 @@ const (
 // world is one schema in a real server, its binlog account with the grants of [binlog.Setup], and a log.
 type world struct {
 	*testing.T
+	unkeyed sync.Map // mapping -> its last row without a key
+
 	db      *sql.DB
 	dsn     *driver.Config
 	reader  string // an account of the source with the password of the binlog account; empty: that of dsn
@@ -254,8 +256,9 @@ func (w *world) start() {
 	w.stop()
 	w.task = must(capture.New(w.config, capture.Parts{Log: w.log, Sources: map[string]*binlog.Server{sourceName: w.server},
 		Remove: w.remove, Deliver: w.deliver, DeliverImages: w.deliverImages, ReadsRows: map[string]bool{sourceName: w.readsRows},
-		Shards: &shard.Reader{Servers: shard.Servers{sourceName: w.source}, Log: w.log},
-		Tables: func(context.Context, string) bool { return false }, Logger: slog.New(slog.NewTextHandler(w.Output(), nil))}))
+		NoteUnkeyed: func(name string, row mapping.UnkeyedRow) { w.unkeyed.Store(name, row) },
+		Shards:      &shard.Reader{Servers: shard.Servers{sourceName: w.source}, Log: w.log},
+		Tables:      func(context.Context, string) bool { return false }, Logger: slog.New(slog.NewTextHandler(w.Output(), nil))}))
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	task := w.task

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/overflow"
 	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
@@ -192,10 +193,11 @@ func (m *mover) enqueue(ctx context.Context, rows []fsm.RowRef) error {
 // need logs the mappings of which it is unknown which rows have changed, after those that are stuck. Those with a refused row only remember it:
 // an application that writes invalid keys must not cause one reconciliation after another.
 func (m *mover) need(ctx context.Context, rows sorted, marks []fsm.ObserveTable) error {
-	mappings := maps.Clone(rows.whole)
-	maps.Copy(mappings, rows.missed)
-	for _, name := range slices.Sorted(maps.Keys(mappings)) {
-		marks = append(marks, fsm.ObserveTable{Mapping: name, Need: rows.whole[name], Miss: rows.missed[name]})
+	for _, name := range slices.Sorted(maps.Keys(rows.whole)) {
+		marks = append(marks, observe.RepairNeeded(name, rows.whole[name]))
+	}
+	for _, name := range slices.Sorted(maps.Keys(rows.missed)) {
+		marks = append(marks, observe.GapWithDeletions(name, rows.missed[name]))
 	}
 	for _, mark := range marks {
 		result, err := m.task.propose(ctx, mark)

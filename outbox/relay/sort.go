@@ -24,7 +24,7 @@ type sorted struct {
 	accepted []uint64
 	refused  []mysql.Refusal
 	whole    map[string]string // mappings of which any row may have changed, with the cause
-	missed   map[string]string // mappings with a refused row, with the reason
+	missed   map[string]string // mappings with a malformed row, with the reason
 }
 
 // sort determines the keys of rows. It reads the state once.
@@ -38,7 +38,7 @@ func (m *mover) sort(ctx context.Context, rows []mysql.OutboxRow) (sorted, error
 		case errors.Is(err, ErrKey):
 			out.refused = append(out.refused, mysql.Refusal{ID: row.ID, Reason: strings.TrimPrefix(err.Error(), ErrKey.Error()+": ")})
 			if _, known := mappings[row.Mapping]; known {
-				out.missed[row.Mapping] = "a change was moved to quiesce_refused: " + text.Clip(err.Error(), fsm.ErrorBytesMax/2)
+				m.noteRefusal(out, row.Mapping, err)
 			}
 		case errors.Is(err, ErrWhole):
 			out.whole[row.Mapping] = err.Error()
@@ -56,6 +56,18 @@ func (m *mover) sort(ctx context.Context, rows []mysql.OutboxRow) (sorted, error
 		}
 	}
 	return out, nil
+}
+
+// noteRefusal notes what a refused row means for its mapping. A malformed row may stand for any change, whereas a row that cannot have
+// a key leaves no key stale.
+func (m *mover) noteRefusal(out sorted, name string, err error) {
+	unkeyed, isUnkeyed := errors.AsType[*mapping.UnkeyedError](err)
+	switch {
+	case !isUnkeyed:
+		out.missed[name] = "a change was moved to quiesce_refused: " + text.Clip(err.Error(), fsm.ErrorBytesMax/2)
+	case m.task.NoteUnkeyed != nil:
+		m.task.NoteUnkeyed(name, unkeyed.Row)
+	}
 }
 
 func (m *mover) mappings(rows []mysql.OutboxRow) map[string]fsm.Mapping {
@@ -78,7 +90,9 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 	case !ok:
 		return nil, fmt.Errorf("%w: no such mapping", ErrKey)
 	case row.TooLong:
-		return nil, fmt.Errorf("%w: a key of more than %d bytes", ErrKey, mysql.OutboxKeyBytesMax)
+		row.TooLong = false
+		others, _ := m.rowsOf(ctx, mappings, row) // the row is refused in any case, but its former key may be short
+		return others, tooLong(record, mysql.OutboxKeyBytesMax)
 	case row.PK == nil && row.OldKey == nil && row.NewKey == nil:
 		return nil, fmt.Errorf("%w: the row names none", ErrKey)
 	}
@@ -100,18 +114,29 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 		switch {
 		case key == "": // a key with NULL identifies no row
 		case len(key) > fsm.PKBytesMax && len(key) > m.keyBytesMax(record):
-			return nil, fmt.Errorf("%w: longer than %d bytes", ErrKey, m.keyBytesMax(record))
+			err = tooLong(record, m.keyBytesMax(record))
 		default:
 			refs = append(refs, fsm.RowRef{Mapping: row.Mapping, PK: key})
 		}
 	}
-	if len(refs) == 0 && row.PK != nil && row.NewKey == nil {
+	if len(refs) == 0 && err == nil && row.PK != nil && row.NewKey == nil {
 		return nil, fmt.Errorf("%w: a primary key of table %s cannot be read as text", ErrWhole, record.Table)
 	}
 	if len(refs) > 2 {
 		return nil, fmt.Errorf("a row that names %d keys", len(refs))
 	}
 	return refs, err
+}
+
+// tooLong returns the error for key columns that no event can hold. Quiesce never writes the keys of such a row. But in an adopted
+// cache, the row may also have keys that do without the long column, and those have missed its change.
+func tooLong(record fsm.Mapping, bytesMax int) error {
+	why := fmt.Sprintf("its key columns have more than %d bytes", bytesMax)
+	err := fmt.Errorf("%w: a key of more than %d bytes", ErrKey, bytesMax)
+	if mapping.SpecOf(record.Spec).Mode == mapping.Invalidate {
+		return err
+	}
+	return &mapping.UnkeyedError{Row: mapping.UnkeyedRow{Why: why}, Err: err}
 }
 
 // keyBytesMax returns the length of the longest key that an event of a mapping can have.

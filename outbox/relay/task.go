@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -32,6 +33,8 @@ type Parts struct {
 	Incidents *incident.Board
 	// Progress gets a signal, if it has room, when [Task.ReadAsOf] has advanced. It may be nil.
 	Progress chan<- struct{}
+	// NoteUnkeyed is told of a changed row that cannot have a key. It may be nil.
+	NoteUnkeyed func(name string, row mapping.UnkeyedRow)
 }
 
 // Task relays the outbox tables of its sources and checks their fences, while its node leads. Its methods may be called

@@ -39,7 +39,7 @@ func (m Mappings) backlogOf(present fsm.Mapping, planned *mapping.Mapping) (b fs
 		b.Need = causeOtherWay
 	}
 	if was.Target == is.Target {
-		b.Miss = health.InheritedMiss(present)
+		m.log.View(func(s *fsm.State) { b.Miss = health.InheritedMiss(s, present) })
 	}
 	return b
 }

@@ -24,7 +24,8 @@ type RowKeys struct{ PK, Old, New []json.RawMessage }
 // the old and new values of the key columns, because the row may change before it is read.
 //
 // If a key is invalid, Keys also checks the table, because a column may have been made wider. With the error it returns the keys
-// of an adopted cache that do without the invalid parts.
+// that are valid, and those of an adopted cache that do without the invalid parts. The error is a [mapping.UnkeyedError] if only the
+// row's own values keep it from having a key.
 func (m Mappings) Keys(ctx context.Context, record fsm.Mapping, e RowKeys) ([]string, error) {
 	keys, err := m.keys(record, e)
 	if _, invalid := errors.AsType[*mapping.InvalidError](err); invalid {
@@ -58,19 +59,15 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 		return nil, &mapping.InvalidError{Faults: []mapping.Fault{{Field: now.field, Reason: "is needed: the mapping's key columns are " + columnNames(rule.KeyColumns())}}}
 	}
 
-	var out []string
-	var refused error
-	for _, key := range []namedKey{{"old_key", e.Old}, now} {
-		canonical, err := key.canonical(rule)
-		if err != nil && !rule.Loose() {
-			return nil, err
-		}
-		refused = cmp.Or(refused, err)
-		if canonical != "" && !slices.Contains(out, canonical) {
-			out = append(out, canonical)
-		}
+	// A row that could not have a key before its change has none in Redis either.
+	oldKey, oldErr := namedKey{"old_key", e.Old}.canonical(rule)
+	if _, hadNoKey := errors.AsType[*mapping.UnkeyedError](oldErr); hadNoKey {
+		oldErr = nil
 	}
-	return out, refused
+	newKey, newErr := now.canonical(rule)
+
+	keys := slices.DeleteFunc(slices.Compact([]string{oldKey, newKey}), func(key string) bool { return key == "" })
+	return keys, cmp.Or(oldErr, newErr)
 }
 
 // widened completes the keys from triggers that do not know yet that the cache has got further key columns.
@@ -103,9 +100,16 @@ func (k namedKey) canonical(rule *mapping.Mapping) (string, error) {
 	}
 	k.raw = mapping.ActiveParts(rule, k.raw)
 	tuple, err := rule.Tuple(k.raw)
+	if tuple != nil && len(rule.EventKey(tuple)) > fsm.LongPKBytesMax {
+		err = &mapping.KeyError{Part: -1, Reason: fmt.Sprintf("has values that need more than %d bytes in an event", fsm.LongPKBytesMax)}
+	}
+
 	if err != nil {
 		tuple = rule.UsableTuple(k.raw)
-		err = edgeErrorOf(k.field, err)
+		row, isUnkeyed := rule.UnkeyedRowIn(k.raw, err.Error())
+		if err = edgeErrorOf(k.field, err); isUnkeyed {
+			err = &mapping.UnkeyedError{Row: row, Err: err}
+		}
 	}
 	if tuple == nil {
 		return "", err

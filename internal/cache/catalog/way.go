@@ -308,7 +308,8 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 	case differs(was.triggers, found.triggers):
 		command.Need = "its triggers were created anew, as by a restore"
 	case differs(was.table, found.table) && mapping.SpecOf(record.Spec).Mode == mapping.Invalidate: // its repair empties the cache, which an ALTER TABLE must not cause
-		command.Miss = "its table was truncated, restored or rebuilt"
+		command = observe.GapWithDeletions(record.Name, "its table was truncated, restored or rebuilt")
+		command.Origin = found.String()
 	case differs(was.table, found.table):
 		command.Need = "its table was truncated, restored or rebuilt"
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -36,6 +37,37 @@ func (c *Comparer) OrphansAmong(ctx context.Context, keys []string) (found []Orp
 		for _, r := range readings {
 			if r.lacksRow() {
 				found = append(found, Orphan{Key: r.Key, Value: r.Held()})
+			}
+		}
+	}
+	return found, nil
+}
+
+// RowOfKey is a row that a key stands for. It has only the key columns.
+type RowOfKey struct {
+	Ref fsm.RowRef // an event for it invalidates or rewrites the key
+	Row *mapping.Row
+}
+
+// RowsOf returns the rows that some keys have now, by any template. A key of the whole table has no row of its own.
+func (c *Comparer) RowsOf(ctx context.Context, keys []string) (found []RowOfKey, err error) {
+	whole := c.Mapping.Whole()
+	var candidates []*Suspect
+	for _, key := range keys {
+		for _, match := range whole.Matches(key) {
+			candidates = append(candidates, &Suspect{Key: key, Tuple: match.Tuple, Ref: c.Ref(match.Tuple)})
+		}
+	}
+
+	for batch := range slices.Chunk(candidates, mysql.BatchRowsMax) {
+		rows, err := c.ReadRows(ctx, whole.KeysOnly(), tuplesOf(batch))
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range batch {
+			fitsEvent := len(s.Ref.PK) <= max(c.KeyBytesMax, fsm.PKBytesMax)
+			if row := rows[s.Ref.PK]; fitsEvent && !c.IsOrphan(s.Key, row) && row.PK != nil {
+				found = append(found, RowOfKey{Ref: s.Ref, Row: row})
 			}
 		}
 	}

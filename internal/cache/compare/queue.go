@@ -26,6 +26,8 @@ type Queue struct {
 	WithoutRelay bool
 	// Relapses dismisses the differences that a removal has not mended. It may be nil.
 	Relapses *Relapses
+	// HasRow is told of each key that [Queue.AddOrphans] does not suspect, because it has a row. It may be nil.
+	HasRow func(RowOfKey)
 
 	fresh    []*Suspect // to be read at once
 	open     []*Suspect // about in the order of their opening
@@ -52,9 +54,13 @@ func (q *Queue) AddOrphans(ctx context.Context, suspects []*Suspect, isNew func(
 	var withoutRow []*Suspect
 	var keys []string
 	for _, s := range suspects {
-		if c.IsOrphan(s.Key, rows[s.Ref.PK]) && isNew(s.Key) {
+		row := rows[s.Ref.PK]
+		switch isOrphan := c.IsOrphan(s.Key, row); {
+		case isOrphan && isNew(s.Key):
 			withoutRow = append(withoutRow, s)
 			keys = append(keys, s.Key)
+		case !isOrphan && row.PK != nil && q.HasRow != nil:
+			q.HasRow(RowOfKey{Ref: s.Ref, Row: row})
 		}
 	}
 

@@ -289,6 +289,9 @@ func (c *Comparer) isDelivered(key string, row *mapping.Row) bool {
 	return !IsMissing(row) && row.Key != nil && slices.Contains(c.Mapping.DeliveredKeys(row.Key), key)
 }
 
+// HasChange reports whether a change of the row is known that has brought its keys up to date, or will do so.
+func (r *Reading) HasChange() bool { return r.refuted || r.pending || r.delivered }
+
 // MayBeOrphan reports whether a key without a row has no verdict only because the deliveries of its row are unknown.
 func (r *Reading) MayBeOrphan() bool { return r.Orphan && !r.refuted && !r.pending && !r.delivered }
 

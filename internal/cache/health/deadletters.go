@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 )
 
@@ -11,12 +12,30 @@ import (
 // change in MySQL, so such rows are tried again.
 
 const (
-	classWrongType = "wrong_type" // of package outbox
+	// Classes of package outbox.
+	classWrongType    = "wrong_type"
+	classTooLarge     = "too_large"
+	classUnrenderable = "unrenderable"
 
 	// The wait grows with the number of dead letters, so that a cache retries at most ten rows a second on average.
 	deadRetryAfter     = 15 * time.Second
 	deadRetryPerLetter = 100 * time.Millisecond
 )
+
+// deadRows returns the finding for a cache with dead letters.
+func (f *Facts) deadRows() *finding {
+	if f.State.Dead(f.Mapping.Name) == 0 {
+		return nil
+	}
+	return different(api.CacheDeadLetters, f.deadLetters(), "quiesce outbox dead replay --mapping "+f.Mapping.Name)
+}
+
+// deadLettersHideKeys reports whether a dead letter may stand for a wrong key. If only the row's value cannot be written, its keys were
+// invalidated before it became a dead letter, and the barrier holds for all other rows.
+func (f *Facts) deadLettersHideKeys() bool {
+	mayHideKey := func(c fsm.ClassCount) bool { return c.Class != classTooLarge && c.Class != classUnrenderable }
+	return f.State.Dead(f.Mapping.Name) > 0 && slices.ContainsFunc(f.State.DeadBy(f.Mapping.Name), mayHideKey)
+}
 
 func hasWrongTypeLetters(s *fsm.State, name string) bool {
 	return slices.ContainsFunc(s.DeadBy(name), func(c fsm.ClassCount) bool { return c.Class == classWrongType })

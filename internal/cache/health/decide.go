@@ -44,8 +44,8 @@ func Decide(f *Facts) Decision {
 	}
 
 	// The status shows only one finding, so this order is their priority.
-	first := cmp.Or(obstacles.missed, f.inactive(), spotted, late, f.targetFailing(), f.surplus(repair), f.relapsed(), f.doubt(),
-		f.unsettled(), f.unmatched(), f.unspotted(), obstacles.first(), f.notCurrent())
+	first := cmp.Or(obstacles.missed, f.inactive(), spotted, late, f.targetFailing(), f.deadRows(), f.surplus(repair), f.relapsed(), f.doubt(),
+		f.rowWithoutKey(), f.unsettled(), f.unmatched(), f.unspotted(), obstacles.first(), f.notCurrent())
 	if first != nil {
 		status.State = first.state
 		status.Reason = first.reason
@@ -53,6 +53,7 @@ func Decide(f *Facts) Decision {
 		status.Next = first.next
 		status.Routine = first.routine
 		status.Pause = first.pause
+		status.UncachedRow = cmp.Or(first.row, status.UncachedRow)
 		f.blameIncident(&status)
 	}
 	return Decision{Status: status, Repair: repair}
@@ -64,6 +65,7 @@ type finding struct {
 	why, next     string // for people
 
 	pause *api.OutboxPause // with the reason paused
+	row   string           // see api.Cache.UncachedRow
 
 	onlyLater bool // it concerns only changes after the last barrier that passed
 	routine   bool // nothing is known to be wrong; the leader only has not looked yet

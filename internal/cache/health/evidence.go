@@ -34,6 +34,9 @@ func (f *Facts) evidence() api.Cache {
 	if example := f.Spots.Example; example != nil {
 		out.Example = &api.WrongKey{Key: f.shownKey(example.Key), Class: example.Class}
 	}
+	if f.unkeyedNote() != "" {
+		out.UncachedRow = describeRow(f.unkeyed.Columns, f.unkeyed.Values)
+	}
 	if f.Spots.Off == "" {
 		out.SpotChecks = &api.SpotChecks{Rows: f.Spots.Hour.Rows, Different: f.Spots.Hour.Different,
 			AllRowsEveryMs: uint64(f.Spots.Within.Milliseconds()), TableEveryMs: uint64(f.Spots.RowsWithin.Milliseconds()),
@@ -154,6 +157,10 @@ func (f *Facts) notes() (notes []string) {
 	}
 	if f.Denied.NoTouch && f.Room.Limited {
 		notes = append(notes, "checks make keys look recently used until the Redis account may use the command client|no-touch")
+	}
+
+	if note := f.unkeyedNote(); note != "" {
+		notes = append(notes, note)
 	}
 	return notes
 }

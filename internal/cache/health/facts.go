@@ -20,7 +20,7 @@ type Facts struct {
 	Mapping    fsm.Mapping
 	Spec       mapping.Spec
 	Unfinished fsm.Reconciliation // of the mapping; zero if there is none
-	Abandoned  fsm.Reconciliation // the last one of its whole table that has found differences, and was cancelled or has failed
+	Abandoned  fsm.Reconciliation // has found wrong keys that are still open, and was cancelled, has failed, or has read only some rows
 
 	// From the watchers.
 	Way            Way
@@ -48,6 +48,7 @@ type Facts struct {
 
 	// From this package.
 	shards   shardFacts
+	unkeyed  mapping.UnkeyedRow
 	progress progress
 	starts   starts
 	policy   Policy

@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/solo"
 )
 
@@ -325,6 +326,15 @@ var stories = []struct {
 	{"an event waits", func(s *story) { s.change("1") }},
 	{"an event waits for a lock", func(s *story) { s.change("1"); s.blocked = "source_locked" }},
 	{"an event is a dead letter", func(s *story) { s.bury() }},
+	{"a value is too large", func(s *story) {
+		s.change("1")
+		event := fsm.Settlement{Row: fsm.RowRef{Mapping: "orders", PK: "1"}, Revision: s.revision, Token: fsm.TokenMax}
+		s.do(fsm.BuryEvents{Events: []fsm.Failure{{Event: event, Class: classTooLarge}}})
+	}},
+	{"a changed row cannot have a key", func(s *story) {
+		s.pass(time.Second)
+		s.task.NoteUnkeyed("orders", mapping.UnkeyedRow{Why: "its title has a colon"})
+	}},
 	{"a change was refused", func(s *story) { s.do(fsm.ObserveTable{Mapping: "orders", Miss: "a change was refused"}) }},
 
 	// The table and the way.
@@ -341,6 +351,11 @@ var stories = []struct {
 	{"the mapping is new", func(s *story) { s.put(owning) }},
 	{"an adopted cache has values that were never compared", func(s *story) { s.put(`{"mode":"invalidate","key":"o:{id}","compare":["o:{id}"]}`) }},
 	{"a dry run has found wrong keys", func(s *story) { s.compare(fsm.ReconciliationDryRun, 2) }},
+	{"a dry run of a range has found wrong keys", func(s *story) {
+		id := s.start(fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, From: `["5"]`})
+		s.found(id, stale)
+		s.do(fsm.FinishReconciliation{ID: id, Keep: true})
+	}},
 	{"a repair is finding wrong keys", func(s *story) { s.found(s.start(rewrite), stale) }},
 	{"a dry run is finding wrong keys", func(s *story) { s.found(s.start(fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun}), stale) }},
 	{"keys without a row may be another program's", func(s *story) {

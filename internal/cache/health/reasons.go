@@ -46,8 +46,8 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return f.unfitShards()
 	case needed && !need.Surplus:
 		return f.needsRepair(need, repair)
-	case f.State.Dead(m.Name) > 0:
-		found := different(api.CacheDeadLetters, f.deadLetters(), "quiesce outbox dead replay --mapping "+m.Name)
+	case f.deadLettersHideKeys():
+		found := f.deadRows()
 		found.onlyLater = true
 		return found
 	case lacksKeys(m) && !f.Room.isFull():
@@ -291,15 +291,24 @@ func (f *Facts) doubt() *finding {
 // uncomparableRows returns the finding for such rows. It lasts until the next comparison, so that is advised.
 func (f *Facts) uncomparableRows(last fsm.Comparison) *finding {
 	why := text.Count(last.NotComparable, "row") + " could not be compared with the cache"
+	var pk []string
 	if p, _ := f.State.Reconciliation(last.Reconciliation); len(p.NotComparable) > 0 {
 		why += ": " + p.NotComparable[0].Reason
+		pk, _ = mapping.DecodeKey(p.NotComparable[0].PK) // a clipped key names no row
 	}
 	if f.Mapping.Sharded() {
 		return f.uncomparableInShards(why)
 	}
 
 	why += fmt.Sprintf(". First correct the rows that quiesce reconciliation show %d names", last.Reconciliation)
-	return unknown(api.CacheRowsNotComparable, why, f.repairCommand())
+	return f.uncachedRow(why, pk)
+}
+
+// uncachedRow returns the finding for a row that can have no key or no value.
+func (f *Facts) uncachedRow(why string, pk []string) *finding {
+	found := unknown(api.CacheRowsNotComparable, why, f.repairCommand())
+	found.row = describeRow(f.Spec.PrimaryKey, pk)
+	return found
 }
 
 // compared returns what the present or the last reconciliation has left open.
@@ -330,6 +339,9 @@ func (f *Facts) compared() *finding {
 		return unknown(api.CacheOrphansUnseen, why, f.repairCommand())
 	case f.abandonedWrongKeys() && f.Abandoned.State == fsm.ReconciliationCancelled:
 		why := fmt.Sprintf("reconciliation %d had found wrong keys when it was cancelled", f.Abandoned.ID)
+		return different(api.CacheKeysDiffer, why, f.repairCommand())
+	case f.abandonedWrongKeys() && !isWhole(f.Abandoned):
+		why := fmt.Sprintf("reconciliation %d has found wrong keys in a part of the table, and has not repaired them", f.Abandoned.ID)
 		return different(api.CacheKeysDiffer, why, f.repairCommand())
 	case hasOrphansLeft(f.Mapping): // the reconciliation that found them was cancelled, or the mapping has changed since
 		return different(api.CacheKeysDiffer, "Redis has keys of deleted rows", f.repairCommand())
@@ -391,9 +403,9 @@ func (f *Facts) unspotted() *finding {
 	case f.Spots.NotComparable != "" && f.Spec.Mode != mapping.Invalidate && f.Mapping.Sharded():
 		return f.uncomparableInShards("a spot check has found a row that cannot be cached: " + f.Spots.NotComparable)
 	case f.Spots.NotComparable != "" && f.Spec.Mode == mapping.WriteIfPresent:
-		return unknown(api.CacheRowsNotComparable, "a spot check has found a row that cannot be compared: "+f.Spots.NotComparable, f.repairCommand())
+		return f.uncachedRow("a spot check has found a row that cannot be compared: "+f.Spots.NotComparable, f.Spots.NotComparablePK)
 	case f.Spots.NotComparable != "" && f.Spec.Mode != mapping.Invalidate:
-		return unknown(api.CacheRowsNotComparable, "a spot check has found a row that cannot be cached: "+f.Spots.NotComparable, f.repairCommand())
+		return f.uncachedRow("a spot check has found a row that cannot be cached: "+f.Spots.NotComparable, f.Spots.NotComparablePK)
 	case comparedLately:
 		return nil
 	case f.Spots.Hindrance != "" && f.Now.Sub(f.Spots.Looked) > lookedWithin:

@@ -51,7 +51,7 @@ func (r *Repairer) recheckIfDue(ctx context.Context) {
 				since = time.Now()
 			}
 			r.rechecks.waiting[m.Name] = since
-			if !isBusy && f.isRecheckDue(time.Since(since), latest[m.Name]) {
+			if f = r.facts(v, m); !isBusy && f.isRecheckDue(time.Since(since), latest[m.Name]) {
 				start = f.recheck(r.Policy)
 			}
 			return true
@@ -84,7 +84,7 @@ func (f *Facts) awaitsComparison() bool {
 
 	// The miss of a sharded cache may concern a table that it has no room for, which no comparison would see.
 	if m.Miss != nil {
-		return !m.Sharded() || hasOrphansLeft(m)
+		return (!m.Sharded() || hasOrphansLeft(m)) && !f.hasInvisibleGap()
 	}
 	hasUncomparableRows := m.Compared != nil && m.Compared.NotComparable > 0 && f.Spec.Mode != mapping.Invalidate
 	return hasUncomparableRows || f.compared() != nil && (f.Spec.HasValues() || f.doubtsOrphans())
@@ -101,12 +101,24 @@ func (f *Facts) isRecheckDue(waited time.Duration, latest fsm.Reconciliation) bo
 		return false
 	}
 
-	took := time.Duration(latest.FinishedAt-latest.StartedAt) * time.Millisecond
-	rest := max(tempo.Of(recheckAfterMin), min(waited/3, recheckAfterMax))
-	return waited >= rest && f.since(latest.FinishedAt) >= max(rest, recheckRest*took)
+	// The wait for the confirmation of a difference puts no load on the servers.
+	tookMs := latest.FinishedAt - latest.StartedAt
+	worked := time.Duration(tookMs-min(tookMs, latest.ConfirmMs)) * time.Millisecond
+
+	rest := min(waited/3, recheckAfterMax)
+	if !f.seemsRepaired(latest) {
+		rest = max(rest, tempo.Of(recheckAfterMin))
+	}
+	return waited >= rest && f.since(latest.FinishedAt) >= max(rest, recheckRest*worked)
+}
+
+// seemsRepaired reports whether known wrong keys hold up the barriers, although spot checks have since seen all rows without a difference.
+func (f *Facts) seemsRepaired(latest fsm.Reconciliation) bool {
+	sawAllRowsSince := f.Now.Sub(f.Spots.SeenSince) < f.since(latest.FinishedAt)
+	return sawAllRowsSince && !f.Spots.Wrong && f.Mapping.Miss == nil && f.wrongKeys() != nil
 }
 
 func (f *Facts) recheck(policy Policy) fsm.Command {
 	options := fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, ConfirmMs: policy.ConfirmMs, RateMax: recheckRate, Orphans: f.doubtsOrphans()}
-	return fsm.StartReconciliation{Mapping: f.Mapping.Name, ReconciliationOptions: options, Recheck: true}
+	return fsm.StartReconciliation{Mapping: f.Mapping.Name, ReconciliationOptions: options, Recheck: true, SparesFindings: true}
 }

@@ -156,7 +156,8 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 	if unfinished && !replaceable {
 		return Repair{}
 	}
-	return Repair{Command: fsm.StartReconciliation{Mapping: need.Mapping, ReconciliationOptions: f.optionsFor(need), Need: true, Early: early}}
+	return Repair{Command: fsm.StartReconciliation{Mapping: need.Mapping, ReconciliationOptions: f.optionsFor(need), Need: true, Early: early,
+		SparesFindings: true}}
 }
 
 // readersAreGone reports whether the reconciliation for a need may begin in a cache that readers fill. It looks at each key only

@@ -199,14 +199,17 @@ type view struct {
 }
 
 // runs has the reconciliations of [Facts], by mapping.
-type runs struct{ unfinished, abandoned map[string]fsm.Reconciliation }
+type runs struct {
+	unfinished map[string]fsm.Reconciliation
+	findings   map[string]openFindings
+}
 
 func newView(s *fsm.State, now uint64) view {
 	return view{State: s, now: max(now, s.Now()), runs: sync.OnceValue(func() runs { return runsOf(s) })}
 }
 
 func runsOf(s *fsm.State) runs {
-	all := runs{unfinished: map[string]fsm.Reconciliation{}, abandoned: map[string]fsm.Reconciliation{}}
+	all := runs{unfinished: map[string]fsm.Reconciliation{}, findings: map[string]openFindings{}}
 	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
 		if p.Recheck { // it is no finding, and holds nothing up
 			return true
@@ -215,9 +218,9 @@ func runsOf(s *fsm.State) runs {
 		switch p.State {
 		case fsm.ReconciliationRunning, fsm.ReconciliationPaused, fsm.ReconciliationAwaitingApproval:
 			all.unfinished[p.Mapping] = p
-		case fsm.ReconciliationCancelled, fsm.ReconciliationFailed:
-			if isWhole(p) && p.Divergent() > 0 {
-				all.abandoned[p.Mapping] = p
+		default:
+			if open := all.findings[p.Mapping]; len(open) > 0 || p.Divergent() > 0 {
+				all.findings[p.Mapping] = open.after(p)
 			}
 		}
 		return true
@@ -227,7 +230,9 @@ func runsOf(s *fsm.State) runs {
 
 // factsOf returns the facts of a cache that come from the state.
 func (v view) factsOf(m fsm.Mapping, spec mapping.Spec) *Facts {
-	return &Facts{NowMs: v.now, State: v.State, Mapping: m, Spec: spec, Unfinished: v.runs().unfinished[m.Name], Abandoned: v.runs().abandoned[m.Name]}
+	f := &Facts{NowMs: v.now, State: v.State, Mapping: m, Spec: spec, Unfinished: v.runs().unfinished[m.Name]}
+	f.Abandoned = v.runs().findings[m.Name].worst(f)
+	return f
 }
 
 func (r *Repairer) view(f func(view)) {

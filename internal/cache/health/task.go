@@ -94,6 +94,7 @@ type Task struct {
 	wakeRounds  chan struct{}
 	history     history
 	shards      sync.Map // mapping -> shardFacts
+	unkeyed     sync.Map // mapping -> unkeyedChange
 
 	mu      sync.Mutex           // taken within View, never around it
 	caches  map[string]*barriers // by mapping; nil while the task does not run
@@ -152,6 +153,7 @@ func (t *Task) advanceAll(v view) {
 		if _, exists := v.Mapping(name); !exists {
 			delete(t.caches, name)
 			t.shards.Delete(name)
+			t.unkeyed.Delete(name)
 		}
 	}
 
@@ -221,6 +223,7 @@ func (t *Task) observeBasics(f *Facts) {
 func (t *Task) observe(f *Facts) {
 	m := f.Mapping
 	t.observeBasics(f)
+	t.observeUnkeyed(f)
 	f.Follows = t.Tables.Follows(m)
 
 	for _, source := range m.AllSources() {

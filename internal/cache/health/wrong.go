@@ -76,12 +76,8 @@ func (f *Facts) removalOfOrphans() fsm.Command {
 	return observe.RepairNeeded(m.Name, codeOrphansLeft)
 }
 
-// abandonedWrongKeys reports whether a reconciliation has found wrong keys since the last whole one, and was then cancelled or has failed.
-func (f *Facts) abandonedWrongKeys() bool {
-	p := f.Abandoned
-	superseded := f.Mapping.Compared != nil && f.Mapping.Compared.Reconciliation > p.ID
-	return p.Revision == f.Mapping.Revision && !superseded && (f.leavesWrongRows(p) || f.leavesOrphans(p))
-}
+// abandonedWrongKeys reports whether a reconciliation has found wrong keys since the last whole one, and has ended without a repair.
+func (f *Facts) abandonedWrongKeys() bool { return f.Abandoned.ID != 0 }
 
 func (f *Facts) leavesWrongRows(p fsm.Reconciliation) bool {
 	return p.Divergent()-p.AllOrphans() > p.Unchecked.Rows && !f.hasRepairedRows(p)
@@ -115,17 +111,20 @@ func FollowsMissedChanges(p fsm.Reconciliation, m fsm.Mapping) bool {
 
 // InheritedMiss returns why the keys of a mapping will still be wrong under its next revision, or nil. A new revision forgets the
 // comparisons of the former one.
-func InheritedMiss(m fsm.Mapping) *fsm.Miss {
-	spec := mapping.SpecOf(m.Spec)
-	compared := leftUnrepaired(m.Compared, spec)
-	spotted := m.Spotted != nil && !mayBeForeign(m.Spotted.Class, spec)
+func InheritedMiss(s *fsm.State, m fsm.Mapping) *fsm.Miss {
+	f := factsInState(s, m)
+	compared := leftUnrepaired(m.Compared, f.Spec)
+	spotted := m.Spotted != nil && !mayBeForeign(m.Spotted.Class, f.Spec)
+	interrupted := f.findsUnrepaired() && !isAutomatic(f.Unfinished) // the need of an automatic one stays
 
 	switch {
 	case m.Miss != nil:
 		return m.Miss
 	case compared && (m.Compared.OrphansLeft > 0 || m.Compared.OrphansUnseen), spotted && m.Spotted.Class == spot.ClassOrphan:
 		return InheritedOrphans()
-	case compared, spotted:
+	case f.leavesOrphans(f.Abandoned), interrupted && f.leavesOrphans(f.Unfinished):
+		return InheritedOrphans()
+	case compared, spotted, interrupted, f.abandonedWrongKeys():
 		return &fsm.Miss{Cause: causeInherited}
 	}
 	return nil

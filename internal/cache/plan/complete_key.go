@@ -50,7 +50,19 @@ func (d *draft) completeKey() error {
 	if d.old != nil {
 		s.Escape = cmp.Or(s.Escape, d.old.Escape)
 	}
+	d.noteEscape()
 	return nil
+}
+
+// noteEscape says which rows a chosen key leaves out, unless the user has decided on that.
+func (d *draft) noteEscape() {
+	if d.spec.Escape != "" || d.spec.Mode == mapping.Invalidate {
+		return
+	}
+	if m, err := Keys(d.spec, d.table); err == nil && m.NeedsEscape() {
+		d.advise("keys", "escape", "a row is not cached if a text in its key contains the separator that follows it",
+			"--escape percent gives such rows a key too")
+	}
 }
 
 // primaryKey returns that of the table, or what stands in for it in mode invalidate.

@@ -27,7 +27,10 @@ type Report struct {
 	Repairing bool     // the leader repairs it by itself
 	Example   *Example // one of those differences, and a key without a row only if there is no other
 
-	NotComparable string // why a row that was looked at lately can have no key or no value
+	SeenSince time.Time // every row has been looked at since then, and has its verdict; zero if there is no such time
+
+	NotComparable   string   // why a row that was looked at lately can have no key or no value
+	NotComparablePK []string // of that row, if it is known
 
 	// These are only set for an adopted cache.
 	OtherMembers []string // of its values, which are not compared

@@ -1,0 +1,81 @@
+package health
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/secret"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// A row that cannot be cached has no key that could be stale, so it is no obstacle for a barrier. The status only names it. The leader
+// remembers the last such change of each cache, because a comparison may take hours to reach the row.
+
+const shownValueBytesMax = 80
+
+// unkeyedChange is the last change of a cache whose row could not have a key. Its zero value means that there was none.
+type unkeyedChange struct {
+	mapping.UnkeyedRow
+	at    time.Time
+	token uint64 // revisions and reconciliations with a higher number are newer
+}
+
+// NoteUnkeyed is told of a changed row that cannot have a key. It must not be called within Log.View.
+func (t *Task) NoteUnkeyed(name string, row mapping.UnkeyedRow) {
+	t.Log.View(func(s *fsm.State) {
+		t.unkeyed.Store(name, unkeyedChange{UnkeyedRow: row, at: time.Now(), token: s.Token()})
+	})
+}
+
+// observeUnkeyed adds the last such change to the facts, unless the mapping has changed or all rows have been looked at since.
+func (t *Task) observeUnkeyed(f *Facts) {
+	m := f.Mapping
+	stored, _ := t.unkeyed.Load(m.Name)
+	change, _ := stored.(unkeyedChange)
+
+	isCompared := m.Compared != nil && m.Compared.Reconciliation > change.token
+	if m.Revision <= change.token && !isCompared && !f.Spots.SeenSince.After(change.at) {
+		f.unkeyed = change.UnkeyedRow
+	}
+}
+
+// rowWithoutKey returns the finding for a cache that Quiesce writes. An adopted cache has a note instead.
+func (f *Facts) rowWithoutKey() *finding {
+	if f.unkeyed.Why == "" || f.Spec.Mode == mapping.Invalidate {
+		return nil
+	}
+
+	found := unknown(api.CacheRowsNotComparable, "a changed row cannot have a key, and only that row is left out: "+f.unkeyed.Why, f.repairCommand())
+	found.row = describeRow(f.unkeyed.Columns, f.unkeyed.Values)
+	return found
+}
+
+// unkeyedNote returns what [Facts.rowWithoutKey] says, for an adopted cache, or "".
+func (f *Facts) unkeyedNote() string {
+	if f.unkeyed.Why == "" || f.Spec.Mode != mapping.Invalidate {
+		return ""
+	}
+	return "a changed row cannot have a key, so your application should not cache it: " + f.unkeyed.Why
+}
+
+// describeRow returns a text such as title="Re: hello", lang="en". Values without a column each are listed alone.
+func describeRow(columns, values []string) string {
+	parts := make([]string, len(values))
+	for i, value := range values {
+		parts[i] = strconv.Quote(text.Clip(value, shownValueBytesMax))
+		if len(columns) != len(values) {
+			continue
+		}
+
+		if secret.IsColumn(columns[i]) {
+			parts[i] = text.Hidden
+		}
+		parts[i] = fmt.Sprintf("%s=%s", columns[i], parts[i])
+	}
+	return strings.Join(parts, ", ")
+}
