@@ -59,16 +59,21 @@ func (n rowNames) add(ctx context.Context, rows []fsm.RowRef, at int, e api.RowE
 		return nil, n.s.badKey(ctx, eventField(at), err)
 	}
 
-	// If a row gets values that no key can hold, its former key must still be invalidated. So only an event without any key is refused.
-	usable := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return len(key) > api.PKBytesMax })
-	switch {
-	case len(usable) == 0 && err != nil:
+	// If a row gets values that no key can hold, its former key must still be invalidated, so only an event without any key is refused.
+	if isUnkeyed && len(keys) == 0 {
 		return nil, n.s.badKey(ctx, eventField(at), err)
-	case len(usable) == 0 && len(keys) > 0:
-		return nil, overLimit(api.CodePKInvalid, eventField(at)+fmt.Sprintf(": the key has %d bytes", len(keys[0])), api.PKBytesMax)
 	}
 
-	for _, key := range usable {
+	isTooLong := func(key string) bool { return len(key) > api.PKBytesMax }
+	if long := slices.IndexFunc(keys, isTooLong); long >= 0 {
+		// Quiesce never writes such a key. But an application may have cached it, and must learn that it is not invalidated.
+		refusal := overLimit(api.CodePKInvalid, eventField(at)+fmt.Sprintf(": the key has %d bytes", len(keys[long])), api.PKBytesMax)
+		if keys = slices.DeleteFunc(keys, isTooLong); len(keys) == 0 || mapping.SpecOf(m.Spec).Mode == mapping.Invalidate {
+			return nil, refusal
+		}
+	}
+
+	for _, key := range keys {
 		rows = append(rows, fsm.RowRef{Mapping: e.Mapping, PK: key})
 	}
 	return rows, nil

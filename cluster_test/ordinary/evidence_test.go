@@ -96,6 +96,26 @@ func TestMigration_ThatRespellsAKeyWaitsForAPerson(t *testing.T) {
 	}
 }
 
+func TestMigration_ThatRespellsAKeyIsConfirmedAsTheStatusAdvises(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := newWorld(t, size{nodes: 1})
+	w.exec("CREATE TABLE pages (id INT PRIMARY KEY, slug VARCHAR(60) UNIQUE)")
+	w.exec("INSERT INTO pages VALUES (1, 'a')")
+	w.store("pages:a")
+	w.quiesce("cache adopt pages --key 'pages:{slug}'")
+	w.awaitCurrent("pages")
+
+	w.exec("ALTER TABLE pages MODIFY slug VARBINARY(60)")
+	const advice, warning = "quiesce cache add pages", "you confirm that your application uses the new form"
+	if status := w.awaitReason("pages", api.CacheTableChanged); !strings.Contains(status.Why, "run "+advice+".") {
+		t.Fatalf("got the status %q, want one that advises %s", status.Why, advice)
+	}
+	w.operator.Run(t, "quiesce cache adopt pages --key 'page_by_id:{id}' --dry-run").Want(t, 0, warning)
+	w.operator.Run(t, advice).Want(t, 0, warning)
+	w.awaitCurrent("pages")
+}
+
 func TestMigration_ThatIsRevertedRepairsTheKeysThatItHid(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)

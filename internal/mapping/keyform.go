@@ -36,10 +36,11 @@ func declaredTypes(columns []Column) (all []declaredType) {
 
 // Respelling describes a migration after which a key of an adopted cache has another form.
 type Respelling struct {
+	Template                 string
 	Column, WasType, NowType string
 	WasKey, NowKey           string // a made-up key in both forms
 
-	Placeholder string // that would give the former form, such as {slug:text}; empty if there is none
+	Placeholder string // that probably gives the former form, such as {slug:text}; empty if there is none
 }
 
 // CodeRespelled begins [Followed].Inactive after such a migration. It is part of the stored format, and must never change.
@@ -71,7 +72,7 @@ func (s Spec) KeepKeyForms(was []Column, next Followed, level int) Followed {
 		return Followed{Columns: was, Changed: s.changed(next.Columns, change.String())}
 	}
 	if isRespelled {
-		next.Inactive = CodeRespelled + change.String()
+		next.Inactive = strings.TrimSuffix(CodeRespelled+change.String()+"; "+next.Inactive, "; ")
 	}
 	if level >= LevelKeyForms {
 		next.Columns = marked
@@ -170,13 +171,28 @@ func (s Spec) respelledIn(text string, was Column, now keyColumn) (change Respel
 		return key
 	}
 	before, after := exampleParts(was, now.Column, wasSpelled)
-	change = Respelling{Column: was.Name, WasType: was.Type, NowType: now.Type,
+	change = Respelling{Template: text, Column: was.Name, WasType: was.Type, NowType: now.Type,
 		WasKey: keyWith(wasSpelled.write(before)), NowKey: keyWith(nowSpelled.write(after))}
 
-	if was.Kind != KindBinary && now.Kind == KindBinary {
-		change.Placeholder = "{" + was.Name + ":" + choose(before == exampleUUID, spellUUID, spellText) + "}"
+	if spelled := formerSpelling(was, now.Column); spelled != "" {
+		change.Placeholder = "{" + was.Name + ":" + spelled + "}"
 	}
 	return change, change.WasKey != change.NowKey
+}
+
+// formerSpelling guesses from the lengths how a migration has turned a text into bytes. It returns the spelling that turns them back, or "".
+func formerSpelling(text, bytes Column) string {
+	switch {
+	case text.Kind == KindBinary || bytes.Kind != KindBinary:
+		return ""
+	case bytes.Length == uuidDigits/2 && (text.Base() == "uuid" || text.Length >= uuidBytes):
+		return spellUUID
+	case text.takesAnyText() && text.Length == 2*bytes.Length:
+		return spellUpperHex // digits in lower case have kept their form
+	case bytes.Length >= text.Length:
+		return spellText
+	}
+	return ""
 }
 
 const (
@@ -189,9 +205,6 @@ const (
 // may be printed in another form.
 func exampleParts(was, now Column, spelled spelling) (before, after string) {
 	uuidHex := strings.ReplaceAll(exampleUUID, "-", "")
-	holdsUUID := func(text, bytes Column) bool {
-		return bytes.Length == uuidDigits/2 && (text.Base() == "uuid" || text.Length >= uuidBytes)
-	}
 
 	switch wasBytes, isBytes := was.Kind == KindBinary, now.Kind == KindBinary; {
 	case wasBytes && isBytes && spelled.isUUID():
@@ -200,10 +213,14 @@ func exampleParts(was, now Column, spelled spelling) (before, after string) {
 		before = was.paddedHex("a")
 		raw, _ := hex.DecodeString(before)
 		return before, now.paddedHex(string(raw))
-	case isBytes && holdsUUID(was, now):
+	case formerSpelling(was, now) == spellUUID:
 		return exampleUUID, uuidHex
-	case wasBytes && holdsUUID(now, was):
+	case formerSpelling(now, was) == spellUUID:
 		return uuidHex, exampleUUID
+	case formerSpelling(was, now) == spellUpperHex:
+		return strings.ToUpper(now.paddedHex("z")), now.paddedHex("z")
+	case formerSpelling(now, was) == spellUpperHex:
+		return was.paddedHex("z"), strings.ToUpper(was.paddedHex("z"))
 	case isBytes:
 		return was.examplePart(), now.paddedHex(was.examplePart())
 	case wasBytes:

@@ -36,6 +36,7 @@ func TestAdapt_KeyInAnotherFormNeedsAPerson(t *testing.T) {
 		{"k:{k}:{id}", []string{exactText, "varbinary(60)", "varbinary(90)"}, "k:abc:{id}", "k:616263:{id}"},
 		{"k:{k}", []string{"char(36)/ascii_bin", "dropped", "binary(16)"}, "k:" + exampleUUID, "k:0199c82cc0007abc8def0123456789ab"},
 		{"k:{k}", []string{shortText, "text/utf8mb4_bin", "varbinary(60)"}, "k:abc", "k:616263"},
+		{"k:{k}", []string{"char(4)/ascii_bin", "binary(2)"}, "k:7A00", "k:7a00"},
 		{"k:{k}", []string{"varbinary(9)", shortText}, "k:616263", "k:abc"},
 		{"k:{k:HEX}", []string{"binary(1)", "binary(2)"}, "k:61", "k:6100"},
 		{"k:{k}", []string{shortText, "int"}, "k:02024", "k:2024"},

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -267,7 +266,7 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 		}
 	}
 
-	columns, err := json.Marshal(fit.Columns)
+	columns, inactive, err := storedAfter(record, fit.Followed)
 	if err != nil {
 		return nil, err
 	}
@@ -280,7 +279,7 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 		found.Need = text.Clip("the tables changed: "+fit.Need, fsm.ErrorBytesMax)
 		found.KeepsRows = fit.KeepsKeys && fit.Inactive == "" // the rows of a shard without a key column were not read
 	}
-	found.Inactive = inactiveAfter(record, fit.Followed)
+	found.Inactive = inactive
 	return found, nil
 }
 

@@ -239,7 +239,7 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 	case !errors.Is(err, mysql.ErrTableChanged):
 		return nil, err
 	}
-	columns, err := json.Marshal(followed.Columns)
+	columns, inactive, err := storedAfter(record, followed)
 	if err != nil {
 		return nil, err
 	}
@@ -254,17 +254,26 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 			found.Need = fsm.CauseReactivated
 		}
 	}
-	found.Inactive = inactiveAfter(record, followed)
+	found.Inactive = inactive
 	return found, nil
 }
 
-// inactiveAfter returns what a mapping no longer follows after a change of its table. If its keys got another form during an upgrade,
-// the record lacks their declared types. No later migration can then show that the form is back, so only a person ends the doubt.
-func inactiveAfter(record fsm.Mapping, followed mapping.Followed) string {
+// storedAfter returns the columns of a mapping after a change of its table, and what the mapping no longer follows.
+func storedAfter(record fsm.Mapping, followed mapping.Followed) (columns []byte, inactive string, err error) {
+	columns, err = json.Marshal(followed.Columns)
+	inactive = text.Clip(followed.Inactive, fsm.ErrorBytesMax)
+
+	// If the keys got another form during an upgrade, the record lacks their declared types. No later migration can then show that
+	// the form is back, so only a person ends the doubt.
 	if _, knowsTypes := health.Respelling(record); health.IsRespelled(record) && !knowsTypes {
-		return record.Inactive
+		inactive = record.Inactive
 	}
-	return text.Clip(followed.Inactive, fsm.ErrorBytesMax)
+
+	// The state ignores a declaration that equals the record byte for byte. With this line break, none does, so each is an answer.
+	if strings.HasPrefix(inactive, mapping.CodeRespelled) {
+		columns = append(columns, '\n')
+	}
+	return columns, inactive, err
 }
 
 // level returns the level of the log that all nodes can follow.

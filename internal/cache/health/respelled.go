@@ -29,7 +29,7 @@ func (f *Facts) respelled() *finding {
 	otherwise := "change the table back, and " + confirm
 	switch change, knowsTypes := Respelling(f.Mapping); {
 	case change.Placeholder != "":
-		otherwise = "write " + change.Placeholder + " in the template, or change the table back"
+		otherwise = "spell the column in the template as your application does, probably as " + change.Placeholder + ", or change the table back"
 	case knowsTypes:
 		otherwise = "change the table back"
 	}

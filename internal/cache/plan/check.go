@@ -186,13 +186,19 @@ func (d *checking) noteChanges() {
 	if len(d.plan.Notes) == 0 && !d.keepsSpec() {
 		d.note("changes", "the options of its columns or embedded tables")
 	}
-	if health.IsRespelled(d.record) && d.sameKeys() {
+	if d.confirmsRespelling() {
 		d.note("warning", "%s; by going on, you confirm that your application uses the new form", d.record.Inactive)
 	}
 	if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
 		d.note("changes", "%s", former)
 	}
 	d.plan.Notes = append(d.plan.Notes, others...)
+}
+
+// confirmsRespelling reports whether the request keeps a template whose keys a migration has given another form.
+func (d *checking) confirmsRespelling() bool {
+	change, knowsTemplate := health.Respelling(d.record)
+	return health.IsRespelled(d.record) && (!knowsTemplate || slices.Contains(d.spec.Templates(), change.Template))
 }
 
 // noteKeys lists the forms of the keys, and warns if the cache needs nodes that have finished their upgrade.

@@ -90,6 +90,15 @@ func (d *draft) chooseKey() {
 		d.spec.Fold = ""
 	}
 
+	// The cluster has derived the fold from a collation that a migration may have removed since.
+	if d.spec.Mode == mapping.Invalidate && keepsFold && d.record.Inactive != "" {
+		unfolded := d.spec
+		unfolded.Fold = ""
+		if _, err := Keys(unfolded, d.table); err == nil {
+			d.spec = unfolded
+		}
+	}
+
 	trials := d.keyTrials()
 	first := func(broad bool) int {
 		return slices.IndexFunc(trials, func(trial mapping.Spec) bool {
