@@ -36,7 +36,7 @@ const (
 	backupFormatPrefix = "QUIESCE BACKUP "
 	backupLineMax      = 4 << 10
 	// backupLevel rises when rows gain a field, because an older version would drop that field unnoticed.
-	backupLevel = 8
+	backupLevel = 9
 )
 
 // Origin describes which cluster a backup is of and when it was taken. The state knows neither.

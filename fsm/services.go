@@ -141,8 +141,10 @@ type PutService struct {
 
 func (c PutService) level() int { return levelIf(c.File != "", feature.Level4) }
 
-func (c PutService) reduced(int) Command {
-	c.File = ""
+func (c PutService) reduced(level int) Command {
+	if level < feature.Level4 {
+		c.File = ""
+	}
 	return c
 }
 

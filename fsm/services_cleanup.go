@@ -283,7 +283,9 @@ func (c CheckpointCleanup) reduced(level int) Command {
 	if level < feature.Level3 {
 		c.Spared = 0
 	}
-	c.Emptied = nil
+	if level < feature.Level5 {
+		c.Emptied = nil
+	}
 	return c
 }
 

@@ -12,8 +12,10 @@ import (
 
 func (c DrainInstance) level() int { return levelIf(c.Crash != "", feature.Level7) }
 
-func (c DrainInstance) reduced(int) Command {
-	c.Crash = ""
+func (c DrainInstance) reduced(level int) Command {
+	if level < feature.Level7 {
+		c.Crash = ""
+	}
 	return c
 }
 
@@ -22,7 +24,9 @@ func (c FinishInstance) level() int {
 }
 
 func (c FinishInstance) reduced(level int) Command {
-	c.Intent = ""
+	if level < feature.Level8 {
+		c.Intent = ""
+	}
 	if level < feature.Level7 {
 		c.Crash = ""
 	}

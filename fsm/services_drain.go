@@ -294,8 +294,10 @@ type ReportPhase struct {
 
 func (c ReportPhase) level() int { return levelIf(len(c.CutOff) > 0, feature.Level8) }
 
-func (c ReportPhase) reduced(int) Command {
-	c.CutOff = nil
+func (c ReportPhase) reduced(level int) Command {
+	if level < feature.Level8 {
+		c.CutOff = nil
+	}
 	return c
 }
 

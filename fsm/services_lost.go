@@ -27,7 +27,9 @@ func (c RegisterInstance) level() int {
 }
 
 func (c RegisterInstance) reduced(level int) Command {
-	c.ProvesLife, c.KeepsStart = false, false
+	if level < feature.Level8 {
+		c.ProvesLife, c.KeepsStart = false, false
+	}
 	if level < feature.Level3 {
 		c.Continues, c.NoUndoFrom, c.KeepIfLost = "", "", false
 	}
@@ -41,7 +43,7 @@ func (c NewRollout) level() int {
 func (c NewRollout) reduced(level int) Command {
 	c.AwaitLost = c.AwaitLost && level >= feature.Level3
 	c.FollowReplacements = c.FollowReplacements && level >= feature.Level7
-	c.JudgeNew = false
+	c.JudgeNew = c.JudgeNew && level >= feature.Level8
 	return c
 }
 

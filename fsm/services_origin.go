@@ -17,7 +17,12 @@ type ConnectionOrigin struct {
 
 func (c ReportConnections) level() int { return levelIf(len(c.Issuers) > 0, feature.Level1) }
 
-func (c ReportConnections) reduced(int) Command { c.Issuers = nil; return c }
+func (c ReportConnections) reduced(level int) Command {
+	if level < feature.Level1 {
+		c.Issuers = nil
+	}
+	return c
+}
 
 func (c ReportConnections) validIssuers() bool {
 	return len(c.Issuers) == 0 || len(c.Issuers) == len(c.Connections) &&

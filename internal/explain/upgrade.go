@@ -52,6 +52,9 @@ var unusedBelow = [...][]string{
 		"After TRUNCATE or DROP PARTITION, a write-through cache can wait for an approval.",
 		"The leader does not check again whether the findings of a reconciliation still hold.",
 	},
+	9: {
+		"A rollout can take an instance that keeps crashing for a scale-down, and succeed without it.",
+	},
 }
 
 // AwaitingUpgrade returns what is different while the cluster uses only the commands up to a level.

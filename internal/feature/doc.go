@@ -30,4 +30,7 @@ const (
 
 	// Level8 adds rollouts that judge only new instances, and caches that recover from migrations and questions without a person.
 	Level8 = 8
+
+	// Level9 adds rollouts that count instances, and the release that an instance reports.
+	Level9 = 9
 )
