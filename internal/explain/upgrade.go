@@ -54,6 +54,7 @@ var unusedBelow = [...][]string{
 	},
 	9: {
 		"A rollout can take an instance that keeps crashing for a scale-down, and succeed without it.",
+		"The cluster does not record the release that an instance reports.",
 	},
 }
 
