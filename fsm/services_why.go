@@ -322,7 +322,11 @@ func (s *services) WhyRollout(p Rollout) Why {
 		w.Children = append(w.Children, Why{Text: "It observes the canary before it continues.", Ends: p.ObserveTo})
 	}
 	causes := s.whyTargets(p, step)
-	if service, _ := s.services.get(step.Service); len(causes) == 0 && p.Counts && s.missing(service) > 0 {
+
+	// If the rollout waits for an instance that it has not stopped, the service may have been scaled down.
+	isWaiting := len(causes) == 0 || slices.ContainsFunc(step.Targets, func(t RolloutTarget) bool { return t.State == TargetWaiting })
+	owesNothing := step.Progress != nil && step.Progress.Owed == 0
+	if service, _ := s.services.get(step.Service); isWaiting && owesNothing && s.missing(service) > 0 {
 		shortage := s.whyMissing(service, s.missing(service))
 		shortage.Ends = p.VacancyDueAt
 		causes = append(causes, shortage)
