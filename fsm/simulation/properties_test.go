@@ -50,7 +50,7 @@ func TestProperties_AreViolatedByFormerRulesOrAWrongBudget(t *testing.T) {
 	const playedMax = 2000
 	for property, against := range map[string]variant{
 		goodSucceeds:  {level: 8},
-		badFails:      {level: 8},
+		badFails:      {level: 7},
 		badIsConfined: {level: 7},
 		rollbackWorks: {level: 8},
 		noneIsMissing: {level: 8},
