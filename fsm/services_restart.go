@@ -405,8 +405,9 @@ func (r Record) suspects(v Instance) bool {
 func (s *services) recordSuspicion(p Rollout) {
 	began := p.Steps[0].Since
 	for i, step := range p.Steps {
-		wasRestarted := step.Begun && !step.Progress.IsIdle
-		hasNoSuspects := began == 0 || !wasRestarted && s.members.count(step.Service) == 0
+		// A service that the rollout has not reached may be down because of the release, so only an idle one is left out.
+		wasIdle := step.Begun && step.Progress.IsIdle
+		hasNoSuspects := began == 0 || wasIdle
 		if hasNoSuspects && p.State != RolloutSucceeded {
 			continue
 		}
