@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
@@ -196,6 +197,28 @@ func TestGap_InKeysWithoutRowsOutlastsEveryDryRun(t *testing.T) {
 		w.awaitCurrent(cache)
 		w.expectGone(key)
 	}
+}
+
+func TestGap_OfAMissingTriggerOutlastsANewRevision(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := newWorld(t, size{nodes: 1, triggers: true})
+	w.createTable("items", 3, "")
+	w.declare("items: {adopt: ['items:{id}'], way: trigger}")
+	w.awaitCurrent("items")
+
+	w.exec("DROP TRIGGER %s", services.Value[string](t, w.db,
+		"SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE() AND EVENT_MANIPULATION = 'UPDATE'"))
+	harness.Until(t, "the repair after the loss of the trigger", func() bool {
+		return w.awaitReason("items", api.CacheWayBroken).Compared != nil
+	})
+	harness.Until(t, "the repair's last invalidation", func() bool { return !strings.Contains(w.quiesce("outbox ls"), "items") })
+	w.store("items:1")
+	w.exec("UPDATE items SET n = 1")
+
+	w.declare("items: {adopt: ['items:{id}', 'item_page:{id}'], way: trigger}")
+	w.awaitCurrent("items")
+	w.expectGone("items:1")
 }
 
 // cacheSpoiledItems returns a write-through cache with a wrong key that nothing repairs by itself.

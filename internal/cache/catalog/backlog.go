@@ -13,6 +13,9 @@ const (
 	causeOtherWay        = "it no longer follows the binary log, so the changes that had not been read are lost"
 )
 
+// CauseWrongTriggers is why a cache needs a repair when its triggers work again.
+const CauseWrongTriggers = "its triggers were not in their place for a time"
+
 // backlogOf returns what becomes of the unfinished work of a mapping if a planned mapping replaces it.
 func (m Mappings) backlogOf(present fsm.Mapping, planned *mapping.Mapping) (b fsm.Backlog) {
 	if present.Name == "" {
@@ -31,7 +34,9 @@ func (m Mappings) backlogOf(present fsm.Mapping, planned *mapping.Mapping) (b fs
 		b.Unreadable = true
 	}
 
-	if sameTable && present.Inactive != "" && followsMore(is, former.Spec()) {
+	if parseOrigin(present.Origin).misses() { // the new revision has no origin, so no check would notice that the triggers are back
+		b.Need = CauseWrongTriggers
+	} else if sameTable && present.Inactive != "" && followsMore(is, former.Spec()) {
 		b.Need = fsm.CauseReactivated
 	} else if b.Unreadable {
 		b.Need = causeOtherKeyColumns

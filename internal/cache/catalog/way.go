@@ -304,7 +304,7 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 		command.Need = text.Clip(way.Fault, fsm.ErrorBytesMax)
 	case was.misses():
 		c.logger.Info("the triggers of a mapping are complete again", "mapping", record.Name)
-		command.Need = "its triggers were not in their place for a time"
+		command.Need = CauseWrongTriggers
 	case differs(was.triggers, found.triggers):
 		command.Need = "its triggers were created anew, as by a restore"
 	case differs(was.table, found.table) && mapping.SpecOf(record.Spec).Mode == mapping.Invalidate: // its repair empties the cache, which an ALTER TABLE must not cause

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -82,6 +83,9 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		c.Fill = c.Fill || revised && spec.HasValues() // a new revision has never been compared
 		if repairsSurplus(s, plan.Name) && spec.Mode == mapping.Invalidate && c.Options.RowsOnly && !plan.InvalidatesExisting {
 			c.Fill = false
+		}
+		if revised && checked.Succession != nil && checked.Succession.Backlog.Need == catalog.CauseWrongTriggers {
+			c.Fill = true // only a fill waits until the new triggers are there
 		}
 		if c.Fill && checked.Succession != nil {
 			leaveToFill(checked.Succession, spec)
