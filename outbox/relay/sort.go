@@ -92,7 +92,7 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 	case row.TooLong:
 		row.TooLong = false
 		others, _ := m.rowsOf(ctx, mappings, row) // the row is refused in any case, but its former key may be short
-		return others, tooLong(record, mysql.OutboxKeyBytesMax)
+		return others, tooLong(record, fmt.Sprintf("a key of more than %d bytes", mysql.OutboxKeyBytesMax))
 	case row.PK == nil && row.OldKey == nil && row.NewKey == nil:
 		return nil, fmt.Errorf("%w: the row names none", ErrKey)
 	}
@@ -114,7 +114,7 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 		switch {
 		case key == "": // a key with NULL identifies no row
 		case len(key) > fsm.PKBytesMax && len(key) > m.keyBytesMax(record):
-			err = tooLong(record, m.keyBytesMax(record))
+			err = tooLong(record, fmt.Sprintf("longer than %d bytes", m.keyBytesMax(record)))
 		default:
 			refs = append(refs, fsm.RowRef{Mapping: row.Mapping, PK: key})
 		}
@@ -130,13 +130,12 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 
 // tooLong returns the error for key columns that no event can hold. Quiesce never writes the keys of such a row. But in an adopted
 // cache, the row may also have keys that do without the long column, and those have missed its change.
-func tooLong(record fsm.Mapping, bytesMax int) error {
-	why := fmt.Sprintf("its key columns have more than %d bytes", bytesMax)
-	err := fmt.Errorf("%w: a key of more than %d bytes", ErrKey, bytesMax)
+func tooLong(record fsm.Mapping, reason string) error {
+	err := fmt.Errorf("%w: %s", ErrKey, reason)
 	if mapping.SpecOf(record.Spec).Mode == mapping.Invalidate {
 		return err
 	}
-	return &mapping.UnkeyedError{Row: mapping.UnkeyedRow{Why: why}, Err: err}
+	return &mapping.UnkeyedError{Row: mapping.UnkeyedRow{Why: "its key columns are too long for an event"}, Err: err}
 }
 
 // keyBytesMax returns the length of the longest key that an event of a mapping can have.
