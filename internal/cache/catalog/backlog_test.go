@@ -8,6 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/solo"
 )
 
 func TestBacklog_IsKeptTranslatedOrRepaired(t *testing.T) {
@@ -44,7 +45,7 @@ func TestBacklog_IsKeptTranslatedOrRepaired(t *testing.T) {
 			t.Fatalf("cannot compile the spec with %s: %v", change, err)
 		}
 		got := "kept"
-		switch b := (Mappings{compiled: &mapping.Cache{}}).backlogOf(present, planned); {
+		switch b := (Mappings{compiled: &mapping.Cache{}, log: solo.New("n1")}).backlogOf(present, planned); {
 		case b.Need != "":
 			got = "repaired"
 		case !b.IsZero():

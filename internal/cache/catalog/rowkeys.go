@@ -24,8 +24,8 @@ type RowKeys struct{ PK, Old, New []json.RawMessage }
 // the old and new values of the key columns, because the row may change before it is read.
 //
 // If a key is invalid, Keys also checks the table, because a column may have been made wider. With the error it returns the keys
-// that are valid, and those of an adopted cache that do without the invalid parts. The error is a [mapping.UnkeyedError] if only the
-// row's own values keep it from having a key.
+// of an adopted cache that do without the invalid parts. The error is a [mapping.UnkeyedError] if only the row's own values keep it
+// from having a key, and then the row's former key is returned too.
 func (m Mappings) Keys(ctx context.Context, record fsm.Mapping, e RowKeys) ([]string, error) {
 	keys, err := m.keys(record, e)
 	if _, invalid := errors.AsType[*mapping.InvalidError](err); invalid {
@@ -66,8 +66,14 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	}
 	newKey, newErr := now.canonical(rule)
 
+	// A malformed key discredits the whole event, whereas a row that has lost its key still needs its former key invalidated.
+	err = cmp.Or(oldErr, newErr)
+	if _, lostKey := errors.AsType[*mapping.UnkeyedError](err); err != nil && !lostKey && !rule.Loose() {
+		return nil, err
+	}
+
 	keys := slices.DeleteFunc(slices.Compact([]string{oldKey, newKey}), func(key string) bool { return key == "" })
-	return keys, cmp.Or(oldErr, newErr)
+	return keys, err
 }
 
 // widened completes the keys from triggers that do not know yet that the cache has got further key columns.
