@@ -12,7 +12,7 @@ ROUNDS ?= 20
 LONG = scripts/test.sh --long
 LONG_TIER = QUIESCE_TEST_TIER=long
 
-.PHONY: help check test race extras fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling abuse rehearsal nightly
+.PHONY: help check test race extras fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling simulation abuse rehearsal nightly
 
 ##@ Everyday
 
@@ -100,6 +100,9 @@ operators: ## repeat mistakes of operators: new addresses, copied folders, lost 
 
 rolling: ## restart every instance and node ROUNDS times (default 20) under load, and count failed requests
 	@$(GO) test -c -o bin/rolling ./cluster_test/rolling && $(LONG_TIER) QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
+
+simulation: ## play HISTORIES (default 20000) simulated rollouts with seeds that change each day; SEED names the first
+	$(GO) test -count=1 -timeout=0 -v ./fsm/simulation -run CanBeRetried -histories $(or $(HISTORIES),20000) -seed $(or $(SEED),$$(date -u +%Y%m%d00000))
 
 stopping: ## stop real programs as people and platforms do, in about a minute; STOPPING='-only Ctrl-C' for a part, '-programs COMMIT' for older programs
 	@exec $(LONG) stopping $(STOPPING)

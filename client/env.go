@@ -23,6 +23,7 @@ const (
 	EnvLeaseTTL = "QUIESCE_LEASE_TTL" // time without a keepalive after which the cluster counts the instance as lost
 	EnvPlatform = "QUIESCE_PLATFORM"  // kubernetes or none; by default kubernetes where KUBERNETES_SERVICE_HOST is set
 	EnvIntent   = "QUIESCE_INTENT"    // restart or remove
+	EnvRelease  = "QUIESCE_RELEASE"   // the release that the program is, see Release
 
 	EnvExitWhenLost = "QUIESCE_EXIT_WHEN_LOST" // 1: the instance ends when its lease has ended, see ExitWhenLost
 )
@@ -42,6 +43,9 @@ func FromEnv() Option {
 		}
 		if name := os.Getenv(EnvInstance); name != "" {
 			o.name = name
+		}
+		if release := os.Getenv(EnvRelease); release != "" {
+			o.release = release
 		}
 		if err := o.timesFromEnv(); err != nil {
 			return err

@@ -28,10 +28,11 @@ type member struct {
 	wanted  time.Time     // when it was last logged that another process wants the name
 	unheard time.Time     // when it was last logged that Quiesce cannot be reached; zero while it can
 
-	olderNodes    bool      // used like keys: the present registration leaves out the fields that the cluster has refused
-	mustAskFate   bool      // used by run: the incarnation has ended, and it is not known why
-	toldFailing   string    // used by run: the result of the ready check that the cluster has
-	healthRefused sync.Once // for the warning
+	olderNodes       bool      // used like keys: the present registration leaves out the fields that the cluster has refused
+	nodesLackRelease bool      // likewise for the release alone
+	mustAskFate      bool      // used by run: the incarnation has ended, and it is not known why
+	toldFailing      string    // used by run: the result of the ready check that the cluster has
+	healthRefused    sync.Once // for the warning
 
 	mu          sync.Mutex
 	service     string
@@ -97,6 +98,22 @@ func (m *member) register(ctx context.Context) error {
 	body := api.RegisterInstance{
 		Service: m.service, Name: o.name, LeaseTTLMs: millis(o.leaseTTL), GraceMs: millis(o.grace), Phases: m.app.budget.times(),
 		Platform: o.platform, Address: o.address, Labels: o.labels, Continues: m.id, NoUndoFrom: string(o.noUndoFrom)}
+	if o.release != "" && !m.nodesLackRelease && !m.olderNodes {
+		withRelease := body
+		withRelease.Release = o.release
+		if err := m.registerAs(ctx, withRelease); !unknownFields(err) {
+			return err
+		}
+		m.nodesLackRelease = true
+	}
+
+	err := m.registerWithoutRelease(ctx, body)
+	m.nodesLackRelease = m.nodesLackRelease && unanswered(err) // the next attempt has the same key, and must have the same body
+	return err
+}
+
+// registerWithoutRelease registers with nodes that may refuse further fields, because they are older still.
+func (m *member) registerWithoutRelease(ctx context.Context, body api.RegisterInstance) error {
 	if !m.olderNodes && (body.Continues != "" || body.NoUndoFrom != "") {
 		if err := m.registerAs(ctx, body); !unknownFields(err) {
 			return err

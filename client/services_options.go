@@ -46,6 +46,7 @@ type options struct {
 	config       Config
 	name         string
 	address      string
+	release      string
 	labels       map[string]string
 	platform     string
 	platformSaid bool // the platform was set, and must not be detected
@@ -100,6 +101,8 @@ func (o *options) check() error {
 		return fmt.Errorf("%w: the name has %d bytes, and must have 1 to %d", ErrConfig, len(o.name), api.NameBytesMax)
 	case len(o.address) > api.AddressBytesMax:
 		return fmt.Errorf("%w: the address has more than %d bytes", ErrConfig, api.AddressBytesMax)
+	case len(o.release) > api.ReleaseBytesMax:
+		return fmt.Errorf("%w: the release has %d bytes, and may have %d", ErrConfig, len(o.release), api.ReleaseBytesMax)
 	case o.leaseTTL < leaseTTLMin || o.leaseTTL > leaseTTLMax:
 		return fmt.Errorf("%w: the lease TTL is %v, and must be between %v and %v", ErrConfig, o.leaseTTL, leaseTTLMin, leaseTTLMax)
 	case o.barrierWait <= 0:
@@ -132,6 +135,10 @@ func (o *options) check() error {
 // NoUndoFrom moves a drain's point of no return from PhaseLocks to the beginning of an earlier phase, PhaseReject at the
 // earliest. Use it if a task of that phase ends something that cannot be started again.
 func NoUndoFrom(p Phase) Option { return set(func(o *options) { o.noUndoFrom = p }) }
+
+// Release names the release that the program is, such as a version or a commit, in up to 64 bytes. A rollout that names a release
+// restarts only the instances that report another one.
+func Release(name string) Option { return set(func(o *options) { o.release = name }) }
 
 // DefaultName returns a name for an instance: the host's name with a random part. Containers of one image can have the
 // same host name and process id.

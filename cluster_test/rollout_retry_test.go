@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -62,6 +63,58 @@ func TestRollout_FailedDeployIsRetriedAndRolledBackAsInTheManual(t *testing.T) {
 			if rollback := shell.Run(t, commands[1]).Want(t, 0); !outputs[1].MatchString(rollback) {
 				t.Errorf("got this output, want that of the manual:\n%s", rollback)
 			}
+		})
+	}
+}
+
+// The instances have default names, so nothing says which one replaces which. The release v3 dies at its start on one host.
+func TestRollout_CrashLoopOnOneHostFailsItAndIsRolledBack(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	program, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for name, command := range map[string]string{"run": underRun, "SDK": withSDK} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			shell := harness.Start(t, harness.Options{Nodes: 1}).Shell()
+			shell.Must(t, "quiesce service set web --replicas 3 --max-unavailable 2 --min-ready 1s --restart-wait 20s --lost-wait 20s")
+			shell.Write(t, "release", "v1")
+			for host := range 3 {
+				script := fmt.Sprintf(`while :; do export QUIESCE_RELEASE=$(<release); fault=none
+					if [[ $QUIESCE_RELEASE/%d == v3/2 ]]; then fault="dies at its start"; fi
+					%s=$fault %s || true; sleep 1; done`, host, envRelease, command)
+				loop := shell.Start(t, script, program, harness.FreeAddr(t))
+				t.Cleanup(func() { _ = syscall.Kill(-loop.PID(), syscall.SIGKILL) })
+			}
+			awaitAll := func() {
+				harness.Until(t, "three available instances", func() bool {
+					return strings.Contains(shell.Must(t, "quiesce service show web -o json"), `"available": 3`)
+				})
+			}
+			const rollout = "quiesce rollout new --service web --start --watch"
+
+			awaitAll()
+			shell.Write(t, "release", "v2")
+			shell.Run(t, rollout).Want(t, 0, "3 of 3 done")
+
+			shell.Write(t, "release", "v3")
+			shell.Run(t, rollout).Want(t, 77, map[string]string{"run": "crashed", "SDK": "ended before it was ready"}[name])
+
+			// A process that has just read v3 may register after the rollback has begun, which would fail it.
+			shell.Write(t, "release", "v2")
+			awaitAll()
+			shell.Run(t, rollout+" --release v2").Want(t, 0, "has succeeded")
+			shell.Run(t, "quiesce service show web").Want(t, 0, "3 of v2")
+
+			// The first attempt at the hotfix comes before its installation.
+			shell.Run(t, rollout+" --release v4 --wave 1").Want(t, 77, `has started with the release "v2"`)
+			awaitAll()
+			shell.Write(t, "release", "v4")
+			shell.Run(t, rollout+" --release v4").Want(t, 0, "3 of 3 done")
+			shell.Run(t, "quiesce service show web").Want(t, 0, "3 of v4")
 		})
 	}
 }

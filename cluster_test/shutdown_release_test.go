@@ -49,6 +49,9 @@ func playRelease(fault string) int {
 	}
 
 	if addr := os.Getenv("LISTEN"); addr != "" { // under quiesce run
+		if fault == "dies at its start" {
+			return 1
+		}
 		go func() {
 			if work(context.Background()) != nil {
 				os.Exit(map[string]int{"exits": 3}[fault])
@@ -62,7 +65,7 @@ func playRelease(fault string) int {
 	}
 
 	app, err := client.Join("web", client.FromEnv(), client.ReadyCheck(check))
-	if err != nil || app.Go("worker", work, client.Essential()) != nil {
+	if err != nil || fault == "dies at its start" || app.Go("worker", work, client.Essential()) != nil {
 		return client.ExitFailed
 	}
 	return app.Run()

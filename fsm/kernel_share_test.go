@@ -85,7 +85,7 @@ func TestShare_OneTokenPushesOutOnlyItsOwnHistory(t *testing.T) {
 	}{
 		"audit": {few.auditEntries, func(s *State, by Caller) { as(s, by, RecordAudit{Action: "rows.read"}) }},
 		"rollouts": {RolloutsMax, func(s *State, by Caller) {
-			as(s, by, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"v"}}})
+			as(s, by, RolloutOf(RolloutRules{Intent: RolloutRestart, Services: []string{"v"}}))
 		}},
 		"cleanups": {CleanupsMax, func(s *State, by Caller) {
 			do(s, CancelCleanup{ID: as(s, by, NewCleanup{Target: "t", Patterns: []string{"key:*"}}).Cleanup.ID})

@@ -44,6 +44,7 @@ const (
 	instanceKeepMs       = 600_000 // how long an ended instance can be looked at
 	CountersMax          = 16      // counters in one phase report
 	ReasonBytesMax       = 256
+	ReleaseBytesMax      = 64
 	AddressBytesMax      = 256
 	GraceMaxMs           = 3_600_000
 	LabelsMax            = 16

@@ -162,8 +162,8 @@ func TestLimits_OfOneCommand(t *testing.T) {
 		{name: "patterns", at: NewCleanup{Target: "t", Patterns: names(CleanupPatternsMax)}, beyond: NewCleanup{Target: "t", Patterns: names(CleanupPatternsMax + 1)}},
 		{name: "pattern", at: NewCleanup{Target: "t", Patterns: []string{letters(PatternBytesMax)}}, beyond: NewCleanup{Target: "t", Patterns: []string{letters(PatternBytesMax + 1)}}},
 		{name: "literal of a pattern", at: NewCleanup{Target: "t", Patterns: []string{letters(PatternLiteralMin) + "*"}}, beyond: NewCleanup{Target: "t", Patterns: []string{letters(PatternLiteralMin-1) + "*"}}},
-		{name: "canary", before: []Command{PutService{Name: "a"}}, at: NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"a"}, Canary: RolloutTargetsMax}},
-			beyond: NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"a"}, Canary: RolloutTargetsMax + 1}}},
+		{name: "canary", before: []Command{PutService{Name: "a"}}, at: RolloutOf(RolloutRules{Intent: RolloutRestart, Services: []string{"a"}, Canary: RolloutTargetsMax}),
+			beyond: RolloutOf(RolloutRules{Intent: RolloutRestart, Services: []string{"a"}, Canary: RolloutTargetsMax + 1})},
 		{name: "specification", at: PutMapping{Name: "m", Spec: make([]byte, SpecBytesMax)}, beyond: PutMapping{Name: "m", Spec: make([]byte, SpecBytesMax+1)}},
 		{name: "events of a batch", before: []Command{mapping}, at: EnqueueEvents{Events: rows(EventsBatchMax)}, beyond: EnqueueEvents{Events: rows(EventsBatchMax + 1)}},
 		{name: "row key", before: []Command{mapping}, at: EnqueueEvents{Events: []RowRef{{Mapping: "m", PK: letters(PKBytesMax)}}}, beyond: EnqueueEvents{Events: []RowRef{{Mapping: "m", PK: letters(PKBytesMax + 1)}}}},
@@ -464,16 +464,16 @@ func TestRollout_HistoryIsBoundedAndThoseUnderWayStay(t *testing.T) {
 		do(s, PutService{Name: name})
 		do(s, RegisterInstance{ID: name, Session: "s" + name, Service: name, Name: "a", TTLMs: 1000}) // while this instance drains, its rollout keeps running
 	}
-	first := do(s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc0"}}})
+	first := do(s, RolloutOf(RolloutRules{Intent: RolloutRestart, Services: []string{"svc0"}}))
 	for i := range RolloutsMax {
-		if r := do(s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{fmt.Sprint("svc", i)}}, Start: true}); r.Refused() {
+		if r := do(s, started(RolloutRules{Intent: RolloutRestart, Services: []string{fmt.Sprint("svc", i)}})); r.Refused() {
 			t.Fatalf("number %d: %+v", i+1, r)
 		}
 	}
 	if _, kept := s.Rollout(first.Rollout.ID); kept || s.rollouts.len() != RolloutsMax {
 		t.Errorf("%d rollouts are kept", s.rollouts.len())
 	}
-	if r := do(s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc0"}}}); r.Code != CodeRolloutsFull {
+	if r := do(s, RolloutOf(RolloutRules{Intent: RolloutRestart, Services: []string{"svc0"}})); r.Code != CodeRolloutsFull {
 		t.Errorf("%+v", r)
 	}
 }
@@ -484,11 +484,11 @@ func TestRollout_TooManyInstancesAreRefused(t *testing.T) {
 	for i := range RolloutTargetsMax + 1 {
 		do(s, RegisterInstance{ID: fmt.Sprint(i), Session: fmt.Sprint("s", i), Service: "svc", Name: fmt.Sprint(i), TTLMs: 1000})
 	}
-	if r := do(s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}}, Start: true}); r.Code != CodeInvalid {
+	if r := do(s, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}})); r.Code != CodeInvalid {
 		t.Errorf("%+v", r)
 	}
 	do(s, FinishInstance{ID: "0", Incarnation: 1, Left: true})
-	if r := do(s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}}, Start: true}); r.Refused() {
+	if r := do(s, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}})); r.Refused() {
 		t.Errorf("%+v", r)
 	}
 }

@@ -346,7 +346,8 @@ func (c AcceptInstances) apply(s *services) Result {
 	}
 	s.audit(AuditEntry{WallMs: c.WallMs, Action: "services.accept", Subject: c.Service, Details: []string{fmt.Sprintf("%d instances instead of %d", s.expected(v), was)}})
 	s.forgetAwaited(c.Service)
-	s.rolloutSawAccept(c.Service)
+	s.restartSawAccept(c.Service)
+	s.legacySawAccept(c.Service)
 	s.reconsider(c.Service)
 	s.considerCleanups(c.Service)
 	return Result{Service: &ServiceResult{Name: v.Name, Version: v.Version}}

@@ -188,6 +188,9 @@ type Record struct {
 	LastCrashAt uint64 `cbor:"14,keyasint,omitempty" json:",omitempty"` // cluster time
 
 	Suspicion *suspicion `cbor:"15,keyasint,omitempty" json:",omitempty"` // nil unless the last restart was unsuccessful
+
+	Signals  []signal `cbor:"16,keyasint,omitempty" json:",omitempty"` // see services_autoscaler.go; the oldest first
+	Standbys int      `cbor:"17,keyasint,omitempty" json:",omitempty"` // that restarts have stopped, until one succeeds
 }
 
 // High is a number of instances that were available together, and when that was first so.
@@ -263,11 +266,13 @@ func (s *services) recordLife(service string) {
 
 // recordAvailable updates the expected number when an instance becomes available.
 func (s *services) recordAvailable(service string) {
+	s.forgetReplacedSignals(service)
 	n := s.occupied[service].available
 	if r, _ := s.records.get(service); n <= r.highest() {
 		return
 	}
 	s.record(service, func(r *Record) {
+		r.Standbys = max(0, r.Standbys-1) // one more instance serves, so it was no standby
 		old := r.Highs[max(0, len(r.Highs)-highsKept+1):]
 		r.Highs = append(slices.Clone(old), High{At: s.counters.Now, N: uint32(n)})
 	})
@@ -316,7 +321,7 @@ func (s *services) expectPresent(service string) {
 		}
 	}
 	s.record(service, func(r *Record) {
-		r.Highs = nil
+		r.Highs, r.Signals, r.Standbys = nil, nil, 0
 		if n > 0 {
 			r.Highs = []High{{At: s.counters.Now, N: n}}
 		}

@@ -119,9 +119,12 @@ func checkRollouts(s *State) error {
 				err = fmt.Errorf("rollout %d runs and has not begun with %s", p.ID, step.Service)
 			}
 			failed := p.Strays
+			if step.Progress != nil {
+				failed = step.Progress.Failures
+			}
 			for _, t := range step.Targets {
 				v, known := s.Instance(t.ID)
-				if t.State == TargetFailed {
+				if t.State == TargetFailed && !p.Counts {
 					failed++
 				}
 				if known && (t.State == TargetQueued) != (v.State == InstanceQueued) && !t.State.through() && t.State != TargetPending {

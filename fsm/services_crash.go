@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"slices"
-
 	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -65,60 +63,14 @@ func (v Instance) describeFailure() string {
 	return name + " was lost, so it has died, hangs or is cut off"
 }
 
-// rolloutSawFailure counts an instance that has crashed, or was lost or forced, against the restart of its service. That includes
-// a service whose step is over, because the later services may depend on it.
+// rolloutSawFailure is called when an instance has crashed, or was lost or forced.
 func (s *services) rolloutSawFailure(v Instance) {
-	p, working := s.rollouts.get(s.working[v.Service])
-	if !working || !p.FollowsReplacements {
-		return
+	switch p, _ := s.rollouts.get(s.working[v.Service]); {
+	case p.Counts:
+		s.restartSawFailure(p, v)
+	case p.FollowsReplacements:
+		s.legacySawFailure(p, v)
 	}
-	at := slices.IndexFunc(p.Steps, func(step RolloutStep) bool { return step.Service == v.Service })
-	if !p.Steps[at].Begun || !p.blames(p.Steps[at], v) {
-		return
-	}
-
-	p = p.own()
-	p.Failure = text.Clip(v.describeFailure(), ErrorBytesMax)
-	targets := p.Steps[p.Step].Targets
-	i := slices.IndexFunc(targets, func(t RolloutTarget) bool { return t.ID == v.ID || t.Successor == v.ID })
-	if i >= 0 && targets[i].State == TargetPending && !p.JudgesNew {
-		p.Failure = text.Clip("before its restart, "+p.Failure, ErrorBytesMax)
-	}
-	if i >= 0 {
-		targets[i].State = TargetFailed
-		targets[i].Why = p.Failure
-	} else {
-		p.Strays++
-	}
-	s.putRollout(p)
-
-	if at != p.Step {
-		s.reconsider(p.Steps[p.Step].Service)
-	}
-}
-
-// crashingNames returns the names of the step's instances that have crashed in the last minutes.
-func (r *rolloutRun) crashingNames() map[string]bool {
-	record, _ := r.s.records.get(r.step.Service)
-	if !r.p.FollowsReplacements || record.Crashes == 0 {
-		return nil
-	}
-
-	names := map[string]bool{}
-	r.s.instances.ascend("", func(_ string, v Instance) bool {
-		if v.Service == r.step.Service && v.Crash != "" {
-			names[v.Name] = true
-		}
-		return true
-	})
-	return names
-}
-
-// failCrashedService counts a failure for a step that finds nothing to restart, because its service is between two crashes.
-func (r *rolloutRun) failCrashedService() {
-	record, _ := r.s.records.get(r.step.Service)
-	r.p.Strays++
-	r.p.Failure = text.Clip("no instance is running, and "+record.LastCrash, ErrorBytesMax)
 }
 
 // crashShownForMs is how long the explanation of a service mentions its last crash.

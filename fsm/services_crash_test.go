@@ -23,7 +23,7 @@ func deploy(t *testing.T) deployment {
 	s := fleet(t, PutService{MaxUnavailable: 1, MinReadyMs: new(uint64(testMinReadyMs)), RestartWaitMs: new(uint64(3000))}, 3)
 	tick(t, s, testMinReadyMs)
 	rules := RolloutRules{Services: []string{"svc"}, Intent: RolloutRestart, Canary: 1, ObserveMs: testObserveMs}
-	id := must(t, s, NewRollout{Rules: rules, Start: true, AwaitLost: true, FollowReplacements: true}).Rollout.ID
+	id := must(t, s, started(rules)).Rollout.ID
 
 	finish(t, s, "i0")
 	join(t, s, 100)
@@ -86,8 +86,10 @@ func TestCanary_ShortLivesDoNotAddUpToAnObservation(t *testing.T) {
 			d.pass(lived...)
 			finish(t, d.State, fmt.Sprint("i", n))
 			d.pass(testObserveMs)
-			d.want(RolloutRunning, "")
-			join(t, d.State, n+100)
+			if n < 300 {
+				d.want(RolloutRunning, "")
+				join(t, d.State, n+100)
+			}
 		}
 		d.want(RolloutFailed, "svc/pod0 does not stay up")
 	}
@@ -159,7 +161,7 @@ func TestCrash_IsLeftOutDuringAnUpgrade(t *testing.T) {
 
 func (d *deployment) startAnother(rules RolloutRules) {
 	rules.Services, rules.Intent = []string{"svc"}, RolloutRestart
-	d.rollout = must(d.t, d.State, NewRollout{Rules: rules, Start: true, AwaitLost: true, FollowReplacements: true}).Rollout.ID
+	d.rollout = must(d.t, d.State, started(rules)).Rollout.ID
 }
 
 func TestCrash_NextRolloutBeginsWithTheCrashingInstance(t *testing.T) {
@@ -187,5 +189,7 @@ func TestCanary_OnlyInstanceIsObservedAndMustRun(t *testing.T) {
 
 	d.crash("i100")
 	d.startAnother(RolloutRules{})
-	d.want(RolloutFailed, "no instance is running, and svc/pod0 crashed")
+	d.want(RolloutRunning, "")
+	d.pass(RestartWaitDefaultMs)
+	d.want(RolloutFailed, "svc has 0 of 1 instance")
 }

@@ -190,6 +190,7 @@ func (c UndoDrain) apply(s *services) Result {
 	if c.Incarnation == 0 {
 		s.auditInstance("instances.undo", v, c.WallMs, c.Reason)
 	}
+	s.restartSawUndo(v)
 	return s.instanceResult(s.reconsidered(s.undo(v)))
 }
 

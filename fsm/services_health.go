@@ -1,11 +1,5 @@
 package fsm
 
-import (
-	"slices"
-
-	"github.com/quiescehq/quiesce/internal/text"
-)
-
 // ReportHealth records that an instance fails its ready check, or passes it again. A failing instance keeps its state,
 // its session and its locks, and is not available. When it passes again, min_ready_ms begins anew.
 type ReportHealth struct {
@@ -33,7 +27,8 @@ func (c ReportHealth) apply(s *services) Result {
 	case !turned, v.State != InstanceReady && v.State != InstanceQueued:
 	case v.Failing != "":
 		v.AvailableAt = 0
-		s.rolloutSawFailing(v)
+		s.restartSawFailing(v)
+		s.legacySawFailing(v)
 	case service.MinReadyMs > 0:
 		v.AvailableAt = s.counters.Now + service.MinReadyMs
 	default:
@@ -43,33 +38,4 @@ func (c ReportHealth) apply(s *services) Result {
 	s.putInstance(v)
 	s.recordAvailable(v.Service)
 	return s.instanceResult(s.reconsidered(v))
-}
-
-// rolloutSawFailing counts an instance that begins to fail during the restart of its service, once however often it
-// does so. A shutdown goes on: it needs no instance to serve.
-func (s *services) rolloutSawFailing(v Instance) {
-	p, working := s.rollouts.get(s.working[v.Service])
-	if !working || p.Rules.Intent != RolloutRestart || p.Step >= len(p.Steps) || p.Steps[p.Step].Service != v.Service || !p.Steps[p.Step].Begun {
-		return
-	}
-	if !p.blames(p.Steps[p.Step], v) {
-		return
-	}
-
-	p = p.own()
-	step, why := &p.Steps[p.Step], "fails its ready check"
-	switch i := slices.IndexFunc(step.Targets, func(t RolloutTarget) bool { return t.ID == v.ID || t.Successor == v.ID }); {
-	case i >= 0 && step.Targets[i].Successor == v.ID:
-		step.Targets[i].State, step.Targets[i].Why = TargetFailed, "its successor "+why
-	case i >= 0:
-		step.Targets[i].State, step.Targets[i].Why = TargetFailed, "it "+why
-	case len(step.Targets) < RolloutTargetsMax: // it has started beside the instance that it replaces
-		step.Targets = append(step.Targets, RolloutTarget{ID: v.ID, Name: v.Name, State: TargetFailed, Why: "it " + why})
-	default:
-		p.Strays++
-	}
-	if p.FollowsReplacements {
-		p.Failure = text.Clip(v.Service+"/"+v.Name+" "+why+": "+v.Failing, ErrorBytesMax)
-	}
-	s.putRollout(p)
 }

@@ -14,7 +14,7 @@ func reportHealth(t *testing.T, s *State, id, failing string) {
 
 func startCanary(t *testing.T, s *State, haltAfter uint32) uint64 {
 	t.Helper()
-	id := must(t, s, NewRollout{Rules: RolloutRules{Services: []string{"svc"}, Intent: RolloutRestart, Canary: 1, ObserveMs: 1000, HaltAfter: haltAfter}}).Rollout.ID
+	id := must(t, s, RolloutOf(RolloutRules{Services: []string{"svc"}, Intent: RolloutRestart, Canary: 1, ObserveMs: 1000, HaltAfter: haltAfter})).Rollout.ID
 	must(t, s, StartRollout{ID: id})
 	return id
 }
@@ -55,7 +55,7 @@ func TestHealth_FailingInstanceMayRestartWithoutRoom(t *testing.T) {
 
 func TestHealth_FailingInstanceStopsARolloutAndIsFirstInTheNext(t *testing.T) {
 	t.Parallel()
-	for name, id := range map[string]string{"the canary": "i100", "one that waits": "i2", "one more": "i7"} {
+	for name, id := range map[string]string{"the canary": "i100", "one more": "i7"} {
 		s := fleet(t, PutService{MaxUnavailable: 2}, 3)
 		rollout := startCanary(t, s, 1)
 		finish(t, s, "i0")

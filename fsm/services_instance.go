@@ -80,6 +80,8 @@ type Instance struct {
 	ProvesLife       bool   `cbor:"57,keyasint,omitempty" json:",omitempty"` // it needs a sign of life to become available
 	SeenAt           uint64 `cbor:"58,keyasint,omitempty" json:",omitempty"` // cluster time of the last sign of life that it was asked for
 	FirstIncarnation uint64 `cbor:"59,keyasint,omitempty" json:",omitempty"` // of its process, if it continues a lost instance
+	MayScaleAway     bool   `cbor:"62,keyasint,omitempty" json:",omitempty"` // its SIGTERM is recorded, see services_autoscaler.go
+	Release          string `cbor:"63,keyasint,omitempty" json:",omitempty"` // as it has reported it; empty if it has not
 
 	Keys        []RowRef           `cbor:"36,keyasint,omitempty"` // rows whose cache entries may be stale, as it reported at its end
 	Notes       []string           `cbor:"37,keyasint,omitempty"` // other unfinished work that it reported
@@ -145,6 +147,9 @@ type RegisterInstance struct {
 	KeepIfLost bool   `cbor:"13,keyasint,omitempty" json:",omitempty"` // see Instance
 	ProvesLife bool   `cbor:"14,keyasint,omitempty" json:",omitempty"` // see Instance
 	KeepsStart bool   `cbor:"15,keyasint,omitempty" json:",omitempty"` // with Continues: set Instance.FirstIncarnation
+
+	MayScaleAway bool   `cbor:"16,keyasint,omitempty" json:",omitempty"` // see Instance
+	Release      string `cbor:"17,keyasint,omitempty" json:",omitempty"` // see Instance
 }
 
 func (RegisterInstance) kind() Kind { return kindRegisterInstance }
@@ -174,7 +179,7 @@ func (c RegisterInstance) apply(s *services) Result {
 	s.openSession(c.Session, c.Name, c.TTLMs, c.ID)
 	v := Instance{ID: c.ID, Service: c.Service, Name: c.Name, Incarnation: s.nextToken(), Session: c.Session, Address: c.Address,
 		GraceMs: c.GraceMs, Phases: c.Phases, Platform: c.Platform, Labels: c.Labels, Creator: s.creator(), NoUndoFrom: c.NoUndoFrom, KeepIfLost: c.KeepIfLost}
-	v.ProvesLife = c.ProvesLife
+	v.ProvesLife, v.MayScaleAway, v.Release = c.ProvesLife, c.MayScaleAway, c.Release
 	if c.KeepsStart {
 		lost, _ := s.instances.get(c.Continues)
 		v.FirstIncarnation = max(1, lost.started()) // a forgotten instance counts as older than every rollout
@@ -187,6 +192,8 @@ func (c RegisterInstance) apply(s *services) Result {
 	if c.Continues != "" {
 		s.rolloutSawReturn(v, c.Continues)
 	}
+	s.forgetSignalOf(v)
+	v = s.restartSawStart(v)
 	return Result{Instance: &InstanceResult{ID: v.ID, Incarnation: v.Incarnation, Session: v.Session, State: v.State}}
 }
 
@@ -195,7 +202,7 @@ func (c RegisterInstance) valid() bool {
 		c.Service != "" && len(c.Service) <= NameBytesMax && c.Name != "" && len(c.Name) <= NameBytesMax &&
 		len(c.Address) <= AddressBytesMax && c.TTLMs >= SessionTTLMinMs && c.TTLMs <= SessionTTLMaxMs &&
 		c.GraceMs <= GraceMaxMs && (c.Platform == "" || c.Platform == PlatformKubernetes) && validLabels(c.Labels) && validPhases(c.Phases) &&
-		len(c.Continues) <= IDBytesMax && (c.NoUndoFrom == "" || phaseNumber(c.NoUndoFrom) >= 0)
+		len(c.Release) <= ReleaseBytesMax && len(c.Continues) <= IDBytesMax && (c.NoUndoFrom == "" || phaseNumber(c.NoUndoFrom) >= 0)
 }
 
 func validLabels(labels []Label) bool {
@@ -364,7 +371,9 @@ func (s *services) endInstance(v Instance, to InstanceState) {
 		v.Reaping = append(slices.Clip(v.Reaping), ReapingStep{Step: ReapLocks, Detail: locksFreed(v), At: s.counters.Now})
 	}
 	v = s.moveInstance(v, to)
+	s.recordSignal(v)
 	s.recordScaleDown(v)
+	s.restartSawEnd(v)
 	s.rolloutSawEnd(v)
 	s.reconsider(v.Service)
 	s.considerCleanups(v.Service)

@@ -38,31 +38,3 @@ func (s *services) awaitsSignOfLife(v Instance) bool {
 	session, _ := s.sessions.get(v.Session)
 	return session.LogNextRenewal
 }
-
-// canariesAlive reports whether each canary has shown a sign of life since the observation ended. It asks those that have not.
-func (r *rolloutRun) canariesAlive() bool {
-	if r.p.ObservedTo != r.p.ObserveTo {
-		r.p.ObservedTo, r.changed = r.p.ObserveTo, true
-	}
-
-	alive := true
-	for i, t := range r.step.Targets[:r.step.Canary] {
-		at := &r.step.Places[i]
-		if t.State != TargetDone || t.Successor == "" || at.SeenAt >= r.p.ObserveTo {
-			continue
-		}
-
-		// The place remembers the sign, because many canaries that recycle themselves are rarely all up at once.
-		v, _ := r.s.instances.get(t.Successor)
-		if v.Available() && (v.SeenAt >= r.p.ObserveTo || !v.ProvesLife) {
-			at.SeenAt, r.changed = r.s.counters.Now, true
-			continue
-		}
-
-		alive = false
-		if v.Available() {
-			r.s.askSignOfLife(v)
-		}
-	}
-	return alive
-}

@@ -10,7 +10,8 @@ import (
 )
 
 // A lost instance may still be serving: only its keepalives have stopped. It registers again when it reaches the cluster,
-// and says which incarnation it continues. So a rollout with AwaitsLost treats it as one of its targets:
+// and says which incarnation it continues. A restart with Counts just counts it as down. Any other rollout with
+// AwaitsLost treats it as one of its targets:
 //
 //   - If it comes back, or its name does, the new incarnation takes its place and is stopped like the others.
 //   - If a process with another name has replaced it, or an operator has accepted the lower number, it is skipped and named.
@@ -23,10 +24,14 @@ const (
 )
 
 func (c RegisterInstance) level() int {
-	return max(levelIf(c.Continues != "" || c.NoUndoFrom != "" || c.KeepIfLost, feature.Level3), levelIf(c.ProvesLife || c.KeepsStart, feature.Level8))
+	return max(levelIf(c.Continues != "" || c.NoUndoFrom != "" || c.KeepIfLost, feature.Level3), levelIf(c.ProvesLife || c.KeepsStart, feature.Level8),
+		levelIf(c.MayScaleAway || c.Release != "", feature.Level9))
 }
 
 func (c RegisterInstance) reduced(level int) Command {
+	if level < feature.Level9 {
+		c.MayScaleAway, c.Release = false, ""
+	}
 	if level < feature.Level8 {
 		c.ProvesLife, c.KeepsStart = false, false
 	}
@@ -37,10 +42,16 @@ func (c RegisterInstance) reduced(level int) Command {
 }
 
 func (c NewRollout) level() int {
-	return max(levelIf(c.AwaitLost, feature.Level3), levelIf(c.FollowReplacements, feature.Level7), levelIf(c.JudgeNew, feature.Level8))
+	return max(levelIf(c.AwaitLost, feature.Level3), levelIf(c.FollowReplacements, feature.Level7), levelIf(c.JudgeNew, feature.Level8),
+		levelIf(c.Count || c.Rules.Release != "", feature.Level9))
 }
 
 func (c NewRollout) reduced(level int) Command {
+	if c.Rules.Release != "" {
+		return c // only today's rules know releases
+	}
+
+	c.Count = c.Count && level >= feature.Level9
 	c.AwaitLost = c.AwaitLost && level >= feature.Level3
 	c.FollowReplacements = c.FollowReplacements && level >= feature.Level7
 	c.JudgeNew = c.JudgeNew && level >= feature.Level8
@@ -154,6 +165,12 @@ func (r *rolloutRun) giveUpLost() bool {
 // Unreached returns the instances that the rollout could not stop and that may still be running, as service/name.
 func (p Rollout) Unreached() (names []string) {
 	for _, step := range p.Steps {
+		if step.Progress != nil {
+			for _, lost := range step.Progress.Lost {
+				names = append(names, step.Service+"/"+lost.Name)
+			}
+			continue
+		}
 		for _, t := range step.Targets {
 			if t.lost() {
 				names = append(names, step.Service+"/"+t.Name)
@@ -191,7 +208,7 @@ func (s *services) continueLost(v Instance, id string) Instance {
 // rolloutSawReturn gives a new incarnation the place of the lost one with the given id.
 func (s *services) rolloutSawReturn(v Instance, id string) {
 	p, working := s.rollouts.get(s.working[v.Service])
-	if !working || !p.AwaitsLost || p.Step >= len(p.Steps) || p.Steps[p.Step].Service != v.Service || !p.Steps[p.Step].Begun {
+	if !working || !p.AwaitsLost || p.Counts || p.Step >= len(p.Steps) || p.Steps[p.Step].Service != v.Service || !p.Steps[p.Step].Begun {
 		return
 	}
 	p = p.own()

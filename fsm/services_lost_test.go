@@ -20,7 +20,7 @@ func lose(t *testing.T, s *State, id string) {
 
 func comeBack(t *testing.T, s *State, lost, name string) {
 	t.Helper()
-	must(t, s, RegisterInstance{ID: "back", Session: "sback", Service: "svc", Name: name, TTLMs: 10_000, Continues: lost})
+	must(t, s, RegisterInstance{ID: "back", Session: "sback", Service: "svc", Name: name, TTLMs: 10_000, Continues: lost, KeepsStart: lost != ""})
 	if v, _ := s.Instance("back"); v.State == InstanceRegistered {
 		must(t, s, SetInstanceReady{ID: v.ID, Incarnation: v.Incarnation})
 	}
@@ -29,7 +29,7 @@ func comeBack(t *testing.T, s *State, lost, name string) {
 func startAwaitingLost(t *testing.T, s *State, rules RolloutRules) uint64 {
 	t.Helper()
 	rules.Services, rules.AllowZero = []string{"svc"}, rules.Intent == RolloutShutdown
-	return must(t, s, NewRollout{Rules: rules, Start: true, AwaitLost: true}).Rollout.ID
+	return must(t, s, started(rules)).Rollout.ID
 }
 
 // stopDraining ends every instance that drains, until none does. With restart, each is started again under its name.
@@ -122,7 +122,7 @@ func TestLost_InstanceThatComesBackReplacesNoOtherOne(t *testing.T) {
 	s := fleet(t, PutService{MaxUnavailable: 2, Replicas: 3}, 3)
 	lose(t, s, "i0")
 	passLostWait(t, s)
-	startAwaitingLost(t, s, RolloutRules{Intent: RolloutRestart, Wave: 1})
+	startAwaitingLost(t, s, RolloutRules{Intent: RolloutRestart})
 	stopDraining(t, s, false)
 	comeBack(t, s, "i0", "pod0")
 	if v, _ := s.Instance("i1"); v.State != InstanceLeft || v.Successor != "" {
@@ -136,6 +136,7 @@ func TestLost_OlderClientThatComesBackIsKnownByItsName(t *testing.T) {
 		s := fleet(t, PutService{MaxUnavailable: 1, Replicas: 3}, 3)
 		lose(t, s, "i0")
 		id := startAwaitingLost(t, s, RolloutRules{Intent: intent})
+		tick(t, s, 1)
 		comeBack(t, s, "", "pod0")
 		stopped := stopDraining(t, s, intent == RolloutRestart)
 		if p, _ := s.Rollout(id); p.State != RolloutSucceeded || !slices.Equal(stopped, []string{"back", "i1", "i2"}) {

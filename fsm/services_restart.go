@@ -4,328 +4,434 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-
-	"github.com/quiescehq/quiesce/internal/text"
 )
 
-// A restart with JudgesNew follows three rules. Package fsm/simulation checks what they achieve.
+// A restart counts instances, and never asks which one replaces which. This file has its rules, and package fsm/simulation checks
+// what they achieve.
 //
-//  1. Only a new instance, which has started after its step began, can fail the rollout. If an older one ends, its target
-//     says how, and its replacement is judged.
-//  2. A target is done when a new instance is available in its place, which takes a sign of life after min_ready_ms. It is
-//     skipped if the service was scaled down. See services_place.go and services_life.go.
-//  3. Suspects go first: the instances that have started since an unsuccessful rollout began, and probably run its release.
-//     Instances that do not serve come next.
+//  1. An instance is outdated if it has started before the rollout reached its service or, if the rollout names a release, if it
+//     reports another one. Every other instance is new.
+//  2. A step succeeds when no outdated instance is alive or awaited, and as many new ones are available as the service wants.
+//  3. The service wants its expected number of instances, which only a declaration lowers. See services_autoscaler.go for SIGTERM.
+//  4. Instances that are down count against the canary and the wave, so a healthy one stops only if there is room beside them.
+//  5. Suspects have started since an unsuccessful rollout began. They go first and belong to the canary. Like instances that do not
+//     serve, they may be restarted whatever else is down.
+//  6. A new instance that crashes, fails its ready check, or is lost or forced is a failure. So is each instance that is still
+//     missing after restart_wait_ms without progress. The rollout fails at HaltAfter failures.
 //
-// Restarts without JudgesNew keep the rules of services_replacement.go, so that older logs replay to the same state.
+// services_restart_census.go does the counting, and services_restart_events.go records what the state no longer shows once an
+// instance has ended. The targets of a step are only a display, which services_restart_targets.go writes and no rule reads.
 
-// rollbackWithinMs is how long after a failed rollout its release is taken to be still installed.
-const rollbackWithinMs = 60 * 60 * 1000
+// restartRun is one pass over the current step of a restart. It has its own copy of the rollout.
+type restartRun struct {
+	s    *services
+	p    *Rollout
+	step *RolloutStep
+	*progress
+}
 
-// suspicion records the unsuccessful restarts of a service, until one succeeds. Since and First are values of the
-// token counter, which also numbers the incarnations.
+func (s *services) openRestart(p Rollout) restartRun {
+	p = p.own()
+	step := &p.Steps[p.Step]
+	step.Progress = step.Progress.clone()
+	return restartRun{s: s, p: &p, step: step, progress: step.Progress}
+}
+
+// advanceRestart takes the steps that are possible now. It reports whether it asked for a drain, so that it must be called again.
+func (s *services) advanceRestart(was Rollout) (asked bool) {
+	hasBegun := was.Steps[was.Step].Begun
+	if !hasBegun && was.State != RolloutRunning {
+		return false
+	}
+
+	r := s.openRestart(was)
+	if !hasBegun {
+		r.begin()
+	}
+
+	c := r.takeCensus()
+	if r.isOverdue(c) {
+		r.stopWaiting(c)
+		c = r.takeCensus()
+	}
+	r.advanceStage(c)
+	for _, id := range c.silent {
+		v, _ := s.instances.get(id)
+		s.askSignOfLife(v)
+	}
+
+	switch {
+	case r.Failures >= int(r.p.Rules.HaltAfter):
+		r.showTargets(c)
+		s.endRollout(s.withdraw(*r.p, false), RolloutFailed, r.sayFailure())
+	case r.isThrough(c):
+		r.showSuccess(c)
+		r.finishStep()
+	default:
+		asked = r.stopOutdated(c)
+		r.setAlarm(c)
+		if !asked {
+			r.showTargets(c)
+		}
+		if !r.p.sameProgress(was) {
+			s.putRollout(*r.p)
+		}
+	}
+	return asked
+}
+
+// isOutdated is rule 1.
+func (p Rollout) isOutdated(step *RolloutStep, v Instance) bool {
+	if p.Rules.Release != "" {
+		return v.Release != p.Rules.Release
+	}
+	return v.started() < step.Since
+}
+
+// isThrough is rule 2.
+func (r restartRun) isThrough(c census) bool {
+	isPastCanary := r.p.State == RolloutRunning && r.p.Stage == StageWaves
+	return isPastCanary && len(c.outdated) == 0 && c.awaitedUntil == 0 && c.lacking() == 0
+}
+
+func (r restartRun) begin() {
+	r.step.Begun, r.step.Since = true, r.s.nextToken()
+	service, _ := r.s.services.get(r.step.Service)
+	r.ScaledAway = r.s.acceptEarlierSignals(service)
+
+	for _, v := range r.s.mayStillRun(service.Name) {
+		if r.p.isOutdated(r.step, v) {
+			r.noteLost(v)
+		}
+	}
+	r.IsIdle = r.s.isIdle(service)
+
+	plan := r.s.planStep(*r.p, r.p.Step)
+	r.CanarySize, r.SuspectsJoin = plan.canarySize, plan.suspectsJoin
+	r.step.Canary, r.step.Wave = plan.canary, plan.wave
+	r.p.Stage = StageWaves
+	if plan.canary > 0 && !r.IsIdle {
+		r.p.Stage = StageCanary
+	}
+	r.listTargets(r.takeCensus())
+}
+
+// stepPlan has the sizes with which a step begins.
+type stepPlan struct {
+	canarySize   int // as the rules give it
+	canary, wave int // the canary includes the suspects that join it
+	suspectsJoin bool
+	wasPassed    bool // an unsuccessful rollout has got through the service, so every instance is a suspect
+}
+
+// planStep sizes the canary and the wave of a step that would begin now.
+func (s *services) planStep(p Rollout, i int) stepPlan {
+	plan := s.planAlone(p.Rules, p.Steps[i].Service)
+	if !plan.wasPassed {
+		return plan
+	}
+
+	// If that rollout has left suspects in a later service, a check of the whole system cannot pass yet. So this service goes in waves
+	// of its canary's size, and is observed together with the later one's canary.
+	for _, later := range p.Steps[i+1:] {
+		if s.planAlone(p.Rules, later.Service).suspectsJoin {
+			return stepPlan{wave: cmp.Or(plan.wave, plan.canarySize)}
+		}
+	}
+	return plan
+}
+
+// planAlone is planStep without regard to other services.
+func (s *services) planAlone(rules RolloutRules, name string) (plan stepPlan) {
+	// The record does not count dead processes whose lease still lasts.
+	service, _ := s.services.get(name)
+	record, _ := s.records.get(name)
+	size := cmp.Or(int(service.Replicas), record.highest(), s.members.count(name), 1)
+	plan.canarySize, plan.wave = share(rules.Canary, rules.CanaryPercent, size), share(rules.Wave, rules.WavePercent, size)
+	plan.canary = plan.canarySize
+
+	suspects, hasOthers := 0, false
+	s.Members(name, func(v Instance) bool {
+		switch {
+		case !record.suspects(v):
+			hasOthers = true
+		case rules.Release == "" || v.Release != rules.Release:
+			suspects++
+		}
+		return true
+	})
+
+	// If every instance is a suspect, somebody may have restarted the service with a working release, so the canary keeps its size.
+	plan.wasPassed = suspects > 0 && !hasOthers && record.Suspicion.GotThrough
+	fitsCanary := suspects <= plan.canarySize
+	plan.suspectsJoin = plan.canarySize > 0 && suspects > 0 && (hasOthers || fitsCanary)
+	if plan.suspectsJoin {
+		plan.canary = max(plan.canarySize, min(suspects, size))
+	}
+	return plan
+}
+
+// advanceStage begins the observation when the canary is available, and the waves when it has lasted.
+func (r restartRun) advanceStage(c census) {
+	hasCanary := r.canaries(c) >= min(r.CanarySize, c.wanted) && !c.isCanaryInterrupted
+	if r.p.Stage == StageObserving && !hasCanary {
+		r.observeAnew()
+	}
+	if r.p.State != RolloutRunning {
+		return
+	}
+
+	now := r.s.counters.Now
+	if r.p.Stage == StageCanary && hasCanary && r.Owed == 0 && !r.awaitsSuspects(c) {
+		r.p.Stage, r.p.ObserveTo = StageObserving, now+r.p.Rules.ObserveMs
+		r.LastCanary = r.s.counters.Token
+	}
+	if r.p.Stage != StageObserving || now < r.p.ObserveTo {
+		return
+	}
+
+	r.p.ObservedTo = r.p.ObserveTo
+	if r.p.Rules.ObserveMs > 0 && !r.isCanaryAlive(c) {
+		return
+	}
+	r.p.Stage, r.p.ObserveTo = StageWaves, 0
+	if r.p.Rules.PauseAfter {
+		r.p.State, r.p.Why = RolloutPaused, whyCanaryThrough
+	}
+}
+
+// canaries returns how many instances have taken the canary's part. Where no replacement is awaited, stopping one is enough.
+func (r restartRun) canaries(c census) int {
+	if c.RestartWaitMs == 0 {
+		return max(c.proven, r.Stopped-r.Owed)
+	}
+	return c.proven
+}
+
+func (r restartRun) awaitsSuspects(c census) bool { return r.SuspectsJoin && c.suspects > 0 }
+
+// observeAnew discards a running observation, so that short lives never add up to a whole one.
+func (r restartRun) observeAnew() {
+	r.p.Stage, r.p.ObserveTo, r.LastCanary = StageCanary, 0, 0
+}
+
+// isCanaryAlive reports whether each available new instance has shown a sign of life since the observation ended, because a lease
+// outlasts its process. It asks those that have not.
+func (r restartRun) isCanaryAlive(c census) bool {
+	isAlive := c.available > 0 || c.proven == 0 // a worker that has recycled itself must come back first
+	for _, m := range c.fresh {
+		if v, _ := r.s.instances.get(m.id); v.Available() && v.ProvesLife && v.SeenAt < r.p.ObserveTo {
+			r.s.askSignOfLife(v)
+			isAlive = false
+		}
+	}
+	return isAlive
+}
+
+// stopOutdated asks for the drains that rules 4 and 5 allow. It reports whether it asked for any.
+func (r restartRun) stopOutdated(c census) (asked bool) {
+	if r.p.State != RolloutRunning || r.p.Stage == StageObserving {
+		return false
+	}
+
+	for _, m := range c.outdated {
+		if m.isStopping || m.isUnsettled {
+			continue
+		}
+		if !r.mayStop(c, m) {
+			break
+		}
+
+		// The instances of a canary or a wave queue for the budget. Without such a limit, all would, so they wait for room instead.
+		v, _ := r.s.instances.get(m.id)
+		wouldQueue := !m.isOutOfService && (!r.s.mayTake(v) || r.s.drains.count(c.Name) > 0)
+		waitsForRoom, waitsForThaw := wouldQueue && r.limit() == 0, m.isOutOfService && c.Freeze
+		if waitsForRoom || waitsForThaw {
+			continue
+		}
+
+		r.s.takeTicket(v, DrainInstance{Intent: IntentRestart, Reason: r.p.Rules.Reason, rollout: r.p.ID})
+		r.s.grantQueued(c.Name)
+		r.Stopped, r.Owed, r.InBatch = r.Stopped+1, r.Owed+1, r.InBatch+1
+		r.BatchHasSuspects = r.BatchHasSuspects || m.isSuspect
+		c.kept -= countOf(v).available
+		asked = true
+	}
+
+	if asked && r.p.Stage == StageWaves {
+		r.Exits = 0
+	}
+	return asked
+}
+
+// mayStop reports whether the canary or the wave has room for an outdated instance.
+func (r restartRun) mayStop(c census, m member) bool {
+	// The batch may be queued for the very budget that this instance uses.
+	if isBatchQueued := c.queued > 0 && r.Owed == c.queued; isBatchQueued && m.isOutOfService {
+		return true
+	}
+
+	limit, isCanary := r.limit(), r.p.Stage == StageCanary
+	if isBatchFull := limit > 0 && r.InBatch >= limit; isBatchFull {
+		return false
+	}
+
+	if m.isSuspect || m.isOutOfService {
+		return !isCanary || r.canaries(c)+r.Owed < limit || r.awaitsSuspects(c)
+	}
+
+	// A healthy instance waits until the suspects have shown that the release works, and until its standbys are back.
+	awaitsSuspects := c.suspects > 0 || r.BatchHasSuspects
+	awaitsStandbys := c.neverReady > 0 || c.standing+c.proven < c.standbys
+	switch {
+	case awaitsSuspects, awaitsStandbys:
+		return false
+	case isCanary:
+		return r.canaries(c)+c.down() < limit
+	}
+	return limit == 0 || c.down() < limit
+}
+
+// limit returns how many instances may be down in the present stage, or 0 if only the budget limits that.
+func (r restartRun) limit() int {
+	if r.p.Stage == StageCanary {
+		return r.CanarySize
+	}
+	return r.step.Wave
+}
+
+// isOverdue reports whether the step has waited for instances for too long. Each bit of progress begins the wait anew. A drain may
+// take as long as it needs, and so may a pause of an instance, a freeze, or a wait for room in the budget.
+func (r restartRun) isOverdue(c census) bool {
+	now := r.s.counters.Now
+	workLeft := len(c.outdated) + c.lacking() - c.coming
+	isWaiting := c.missing() > 0 || r.Owed > c.stopping+c.coming
+
+	switch {
+	case !isWaiting:
+		r.DueAt, r.LeastWork, r.EndedEarly = 0, 0, ""
+		return false
+	case r.DueAt == 0 || workLeft < r.LeastWork:
+		r.DueAt, r.LeastWork, r.IsExtended = max(r.DueAt, now+c.RestartWaitMs), workLeft, false
+	}
+	r.DueAt = max(r.DueAt, c.awaitedUntil)
+
+	// An instance that has only just started may have nothing to do with the wait. It gets the time to show what it is, once.
+	if now >= r.DueAt && len(c.starting) > 0 && !r.IsExtended && r.EndedEarly == "" {
+		youngest, _ := r.s.instances.get(c.starting[len(c.starting)-1])
+		r.DueAt, r.IsExtended = youngest.History[0].At+c.RestartWaitMs, true
+	}
+	return now >= r.DueAt
+}
+
+// stopWaiting decides what it means that instances have not come.
+func (r restartRun) stopWaiting(c census) {
+	// The service does not want instances beyond its declared size, so their absence is no failure.
+	c.surplus, r.Surplus = 0, 0
+	r.Owed, r.DueAt, r.LeastWork = min(r.Owed, c.stopping), 0, 0
+	missing := c.missing()
+
+	// An instance that starts and does not become ready shows that the platform has not scaled the service down.
+	if isStarting := len(c.starting) > 0 || r.EndedEarly != ""; !isStarting {
+		scaledAway := r.s.acceptSignals(c.Service, missing)
+		r.ScaledAway += scaledAway
+		missing -= scaledAway
+	}
+	if missing <= 0 {
+		return
+	}
+
+	// Nobody can stop a lost instance, so no number of tolerated failures covers one that may still serve the former release.
+	if lost := r.missedLost(c.Service); len(lost) > 0 && len(c.starting) == 0 {
+		r.Failures = max(r.Failures+1, int(r.p.Rules.HaltAfter))
+		r.p.Failure, r.Shortage = "", sayUnreached(lost)+sayAccept(c.Name)
+		r.showMissing(missing, "")
+		return
+	}
+
+	// The step goes on without them if it may. An instance that has crashed and stays down is one failure, not two.
+	r.Excused += missing
+	if c.RestartWaitMs > 0 && r.Excused > r.Failures {
+		r.Failures = r.Excused
+		r.p.Failure, r.Shortage = r.sayNotReady(c), c.sayShortage()
+		r.showMissing(missing, cmp.Or(r.p.Failure, "no replacement has started in time"))
+	}
+}
+
+// setAlarm makes the rollout look again at the next time at which something changes without a command.
+func (r restartRun) setAlarm(c census) {
+	r.p.VacancyDueAt = sooner(r.DueAt, c.changesAt)
+}
+
+func (r restartRun) finishStep() {
+	p := *r.p
+	p.VacancyDueAt = 0
+	if p.Step == len(p.Steps)-1 {
+		r.s.endRollout(p, RolloutSucceeded, p.sayRemarks())
+		return
+	}
+
+	p.Step, p.Stage, p.Failure = p.Step+1, "", ""
+	r.s.putRollout(p)
+	r.s.reconsider(p.Steps[p.Step].Service)
+}
+
+// sameProgress reports whether a pass has changed nothing, so that watchers need not be woken.
+func (p Rollout) sameProgress(was Rollout) bool {
+	now, before := p.Steps[p.Step], was.Steps[was.Step]
+	sameStage := p.State == was.State && p.Stage == was.Stage && now.Begun == before.Begun
+	sameTimes := p.ObserveTo == was.ObserveTo && p.ObservedTo == was.ObservedTo && p.VacancyDueAt == was.VacancyDueAt
+	return sameStage && sameTimes && now.Progress.equal(before.Progress) && slices.Equal(now.Targets, before.Targets)
+}
+
+// suspicion records the unsuccessful restarts of a service, until one succeeds. Since and First are values of the token counter,
+// which also numbers the incarnations. Only the legacy rules read Rollout, Since and Places.
 type suspicion struct {
 	Rollout uint64 `cbor:"1,keyasint"`           // the last unsuccessful one
 	Since   uint64 `cbor:"2,keyasint"`           // when it began, or the failed rollout that it followed up
 	First   uint64 `cbor:"3,keyasint"`           // when the first unsuccessful one began
 	Places  int    `cbor:"4,keyasint,omitempty"` // the instances that it has stopped, and that nobody has scaled away since
+
+	GotThrough bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // the last one that has judged the service went on to the next
 }
 
-// covers reports whether an instance is a suspect. One that the last rollout is still stopping stands for its replacement.
-func (doubt *suspicion) covers(v Instance) bool { return v.started() > doubt.Since || v.Rollout != 0 }
-
-// started returns the first incarnation of the instance's process.
-func (v Instance) started() uint64 { return cmp.Or(v.FirstIncarnation, v.Incarnation) }
-
-// outOfService reports whether a live instance does not serve, so that it may stop without room in the budget.
-func (v Instance) outOfService() bool { return v.Failing != "" || v.State == InstanceRegistered }
-
-// blames reports whether the failure of an instance counts against the rollout.
-func (p Rollout) blames(step RolloutStep, v Instance) bool {
-	if !p.JudgesNew {
-		return true
-	}
-
-	// A process that was never ready and has reported nothing may have been a job under the service's name. If it was a
-	// replacement after all, its place stays vacant, and that fails the rollout.
-	hasNameOfTarget := slices.ContainsFunc(step.Targets, func(t RolloutTarget) bool { return t.Name == v.Name })
-	return v.started() > step.Since && (v.Served || v.Crash != "" || hasNameOfTarget)
+// suspects reports whether an instance may run the release of an unsuccessful rollout.
+func (r Record) suspects(v Instance) bool {
+	return r.Suspicion != nil && v.started() > r.Suspicion.First
 }
 
-// beginRestart selects the targets, and puts them in the order of rule 3.
-func (r *rolloutRun) beginRestart() {
-	r.changed, r.step.Begun = true, true
-	r.step.Since = r.s.nextToken()
-	r.step.SuspectSince = r.step.Since
-
-	record, _ := r.s.records.get(r.step.Service)
-	doubt := cmp.Or(record.Suspicion, &suspicion{Since: r.step.Since, First: r.step.Since})
-	members := r.s.inRestartOrder(r.step.Service, doubt)
-	for _, v := range members {
-		if doubt.covers(v) {
-			r.step.Suspects++
-		}
-		r.step.LastStartAt = max(r.step.LastStartAt, v.History[0].At)
-	}
-
-	r.addMissingSuspects(doubt, members)
-	for _, v := range members {
-		r.add(RolloutTarget{ID: v.ID, Name: v.Name, State: TargetPending}, place{})
-	}
-	if len(r.step.Targets) == 0 {
-		r.addLastEnded(doubt)
-	}
-
-	r.step.Suspects = min(r.step.Suspects, len(r.step.Targets))
-	r.step.Canary = r.shareOfService(r.p.Rules.Canary, r.p.Rules.CanaryPercent)
-	r.step.Wave = r.shareOfService(r.p.Rules.Wave, r.p.Rules.WavePercent)
-	r.followUpFailure(doubt)
-
-	// If all instances are lost, their replacements are the canaries.
-	r.addLost()
-	r.step.Canary = cmp.Or(r.step.Canary, r.shareOfService(r.p.Rules.Canary, r.p.Rules.CanaryPercent))
-
-	r.p.Stage = StageWaves
-	if r.step.Canary > 0 {
-		r.p.Stage = StageCanary
-	}
-}
-
-// shareOfService returns the size of a canary or a wave. A percentage refers to the instances that have been available together,
-// because the targets can include both a dead process whose lease still lasts and its replacement.
-func (r *rolloutRun) shareOfService(n, percent uint32) int {
-	size := len(r.step.Targets)
-	if percent > 0 {
-		service, _ := r.s.services.get(r.step.Service)
-		record, _ := r.s.records.get(r.step.Service)
-		size = min(size, cmp.Or(int(service.Replicas), record.highest(), size))
-	}
-	return share(n, percent, size)
-}
-
-// inRestartOrder returns the live instances of a service. The suspects of the last attempt come before those of earlier ones, so that
-// each retry takes the same instances.
-func (s *services) inRestartOrder(service string, doubt *suspicion) (members []Instance) {
-	s.Members(service, func(v Instance) bool {
-		members = append(members, v)
-		return true
-	})
-
-	rank := func(v Instance) int {
-		isSuspect, isStopping := doubt.covers(v), v.Grant != 0
-		switch {
-		case isSuspect && !isStopping && v.outOfService():
-			return 0
-		case isSuspect && !isStopping:
-			return 1
-		case isSuspect:
-			return 2
-		case isStopping: // it makes a poor canary, because it may be scaled away or have its replacement already
-			return 6
-		case v.outOfService():
-			return 3
-		case v.started() > doubt.First:
-			return 4
-		}
-		return 5
-	}
-	slices.SortStableFunc(members, func(a, b Instance) int { return rank(a) - rank(b) })
-	return members
-}
-
-// addMissingSuspects adds a vacant place for each instance that the last attempt has stopped and that is down, for example between
-// two crashes. Otherwise a retry would take a healthy instance as its canary.
-func (r *rolloutRun) addMissingSuspects(doubt *suspicion, members []Instance) {
-	service, _ := r.s.services.get(r.step.Service)
-	down := r.s.missing(service)
-	for _, v := range members {
-		if !v.Served && doubt.covers(v) {
-			down--
-		}
-	}
-
-	// Without a declared size, a scale-up can hide that instances are missing. The last attempt has counted them exactly,
-	// unless its targets may have included an instance together with its replacement.
-	last, _ := r.s.rollouts.get(doubt.Rollout)
-	mayCountTwice := func(step RolloutStep) bool { return step.Suspects > 0 || step.MayShrink }
-	switch {
-	case service.Replicas > 0:
-	case !slices.ContainsFunc(last.Steps, mayCountTwice):
-		down = doubt.Places
-	case r.step.Suspects == 0:
-		down = max(down, 1)
-	}
-	wanted := min(doubt.Places, r.step.Suspects+down)
-
-	for _, step := range last.Steps {
-		for _, t := range step.Targets {
-			_, live := r.s.Named(step.Service, t.Name)
-			if step.Service == service.Name && t.stopped() && !live && r.step.Suspects < wanted {
-				r.add(RolloutTarget{ID: t.ID, Name: t.Name, State: TargetWaiting}, place{VacantAt: r.s.counters.Now})
-				r.step.Suspects++
-				r.step.MayShrink = true
-			}
-		}
-	}
-}
-
-// addLastEnded adds a vacant place to a service without live instances, unless it was stopped on purpose. The platform is about
-// to start an instance, and the rollout must not succeed without having seen the release.
-func (r *rolloutRun) addLastEnded(doubt *suspicion) {
-	var last Instance
-	r.s.instances.ascend("", func(_ string, v Instance) bool {
-		endedLater := cmp.Or(cmp.Compare(v.EndedAt, last.EndedAt), cmp.Compare(v.Incarnation, last.Incarnation)) > 0
-		if v.Service == r.step.Service && endedLater {
-			last = v
-		}
-		return true
-	})
-
-	service, _ := r.s.services.get(r.step.Service)
-	isDownSinceFailure := doubt.Rollout != 0 && last.ID != "" && r.s.missing(service) > 0
-	isRestarting := last.Crash != "" || last.AwaitedUntil != 0 && !last.signalled()
-	if (isRestarting || isDownSinceFailure) && !last.lostInService() {
-		r.add(RolloutTarget{ID: last.ID, Name: last.Name, State: TargetWaiting, Why: last.describeEnd()}, place{VacantAt: r.s.counters.Now})
-	}
-}
-
-// followUpFailure makes all suspects canaries if their rollout has just failed. A check of the whole service would otherwise fail a
-// rollback because of the instances that it has not reached yet.
-//
-// The canary stays as it was asked for if the failure is old, or if every instance is a suspect. Somebody may then have restarted
-// the service by hand with a working release.
-func (r *rolloutRun) followUpFailure(doubt *suspicion) {
-	last, _ := r.s.rollouts.get(doubt.Rollout)
-	hasJustFailed := last.State == RolloutFailed && r.s.counters.Now < last.EndedAt+rollbackWithinMs
-	if !hasJustFailed || r.step.Suspects == len(r.step.Targets) {
-		return
-	}
-
-	r.step.SuspectSince = doubt.Since
-	if r.step.Canary > 0 {
-		r.step.Canary = max(r.step.Canary, r.step.Suspects)
-	}
-}
-
-func (r *rolloutRun) add(t RolloutTarget, at place) {
-	if len(r.step.Targets) < RolloutTargetsMax {
-		r.step.Targets = append(r.step.Targets, t)
-		r.step.Places = append(r.step.Places, at)
-		r.changed = true
-	}
-}
-
-// awaitsSuspects reports whether a target must wait until the suspects have shown that the release works.
-func (r *rolloutRun) awaitsSuspects(i int) bool {
-	return i >= r.step.Suspects && !r.done(0, r.step.Suspects)
-}
-
-// makeRoom restarts an instance out of turn if it does not serve, and the rollout would otherwise wait for ever for the budget that
-// it uses. It reports whether it asked for a drain.
-func (r *rolloutRun) makeRoom() bool {
-	isRestarting := func(t RolloutTarget) bool { return t.State == TargetDraining || t.State == TargetWaiting }
-	if !r.p.JudgesNew || r.p.State != RolloutRunning || r.p.Stage == StageObserving || slices.ContainsFunc(r.step.Targets, isRestarting) {
-		return false
-	}
-
-	for i, t := range r.step.Targets {
-		v, _ := r.s.instances.get(t.ID)
-		if t.State == TargetPending && !t.lost() && v.outOfService() && (v.State == InstanceRegistered || r.s.mayTake(v)) {
-			return r.askOne(i)
-		}
-	}
-	return false
-}
-
-// stopped reports whether the instance of a target has gone or is going, and a new one is expected in its place.
-func (t RolloutTarget) stopped() bool {
-	return t.State == TargetDraining || t.State == TargetWaiting || t.State == TargetDone || t.State == TargetFailed && !t.lost()
-}
-
-// recordOutcome updates the suspicion of each service that a restart has reached.
-func (s *services) recordOutcome(p Rollout) {
-	for _, step := range p.Steps {
-		if !p.JudgesNew || !step.Begun {
-			return
-		}
-
-		doubt := &suspicion{Rollout: p.ID, Since: step.SuspectSince, First: step.SuspectSince}
-		for i, at := range step.Places {
-			v, _ := s.instances.get(step.Targets[i].ID)
-			mayBeGone := !at.Taken && (at.Optional || v.signalled() || v.removed())
-			isFailedNewcomer := step.Targets[i].State == TargetFailed && v.started() > step.Since // it has another target's place
-			if step.Targets[i].stopped() && !mayBeGone && !isFailedNewcomer {
-				doubt.Places++
-			}
+// recordSuspicion updates the record of each service of a restart that has ended. That includes those that it has not reached, because
+// their release was installed too.
+func (s *services) recordSuspicion(p Rollout) {
+	began := p.Steps[0].Since
+	for i, step := range p.Steps {
+		// A service that the rollout has not reached may be down because of the release, so only an idle one is left out.
+		wasIdle := step.Begun && step.Progress.IsIdle
+		hasNoSuspects := began == 0 || wasIdle
+		if hasNoSuspects && p.State != RolloutSucceeded {
+			continue
 		}
 
 		s.record(step.Service, func(r *Record) {
-			switch {
-			case p.State == RolloutSucceeded:
-				r.Suspicion = nil
-			case r.Suspicion == nil:
-				r.Suspicion = doubt
-			case doubt.Places > 0: // a rollout that has stopped nothing leaves the suspects as they were
-				doubt.First = r.Suspicion.First
-				if isFollowUp := doubt.Since == r.Suspicion.Since; isFollowUp {
-					doubt.Places = max(doubt.Places, r.Suspicion.Places) // it may have ended before it reached them all
-				}
-				r.Suspicion = doubt
+			if p.State == RolloutSucceeded {
+				r.Suspicion, r.Standbys = nil, 0
+				return
 			}
+
+			doubt := *cmp.Or(r.Suspicion, &suspicion{Rollout: p.ID, Since: began, First: began})
+			if wasJudged := step.Begun && step.Canary > 0; wasJudged {
+				doubt.GotThrough = i < p.Step
+			}
+			r.Suspicion = &doubt
 		})
 	}
 }
 
-// recordScaleDown records for the running rollout, or else for the next one, that an instance may have ended for good.
-func (s *services) recordScaleDown(v Instance) {
-	if !v.signalled() && !v.removed() {
-		return
+// sayFailure returns why the rollout has failed.
+func (r restartRun) sayFailure() string {
+	why := cmp.Or(r.p.Failure, r.Shortage)
+	if r.p.Failure != "" && r.Failures > 1 && r.Shortage == "" {
+		why = fmt.Sprintf("in the last of %d failures, %s", r.Failures, why)
 	}
-
-	if p, _ := s.rollouts.get(s.working[v.Service]); p.JudgesNew && p.Steps[p.Step].Service == v.Service {
-		p = p.own()
-		p.Steps[p.Step].MayShrink = true
-		s.putRollout(p)
-	}
-
-	if record, _ := s.records.get(v.Service); record.Suspicion != nil && record.Suspicion.covers(v) {
-		s.forgetSuspectPlaces(v.Service, 1)
-	}
-}
-
-// forgetSuspectPlaces lowers the number of instances for which the next rollout waits.
-func (s *services) forgetSuspectPlaces(service string, n int) {
-	if record, _ := s.records.get(service); record.Suspicion != nil {
-		doubt := *record.Suspicion
-		doubt.Places = max(0, doubt.Places-n)
-		s.record(service, func(r *Record) { r.Suspicion = &doubt })
-	}
-}
-
-// sayUncleanEnds returns the remark of a successful restart about old instances that crashed or left work unfinished, or "".
-func (p Rollout) sayUncleanEnds() string {
-	var ends []string
-	for _, step := range p.Steps {
-		for _, t := range step.Targets {
-			if p.JudgesNew && t.State == TargetDone && t.Why != "" {
-				ends = append(ends, t.Why)
-			}
-		}
-	}
-
-	if len(ends) == 0 {
-		return ""
-	}
-	return text.Clip(fmt.Sprintf("%s did not stop cleanly; %s", instances(len(ends)), ends[0]), ErrorBytesMax)
-}
-
-// describeEnd returns a sentence about an instance that has not ended cleanly, or "".
-func (v Instance) describeEnd() string {
-	switch {
-	case v.Crash != "" || v.State != InstanceLeft:
-		return text.Clip(v.describeFailure(), ReasonBytesMax)
-	case len(v.Notes) > 0:
-		return text.Clip(v.Service+"/"+v.Name+" has left work unfinished: "+v.Notes[0], ReasonBytesMax)
-	}
-	return ""
+	return clipError(why)
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // Rollouts restart or stop whole services, a few instances at a time. They exist only in the state: a change of an
-// instance advances its rollout in the same log entry (services_rollout_run.go). So a rollout depends neither on the
-// memory of a leader nor on the program that began it.
+// instance advances its rollout in the same log entry. So a rollout depends neither on the memory of a leader nor on
+// the program that began it. services_restart.go has the rules of a restart, and services_rollout_run.go those of a shutdown.
 
 // RolloutState is the state of a rollout.
 type RolloutState string
@@ -57,6 +57,8 @@ type RolloutRules struct {
 	HaltAfter     uint32   `cbor:"10,keyasint,omitempty"`
 	DeadlineMs    uint64   `cbor:"11,keyasint,omitempty"`
 	Reason        string   `cbor:"12,keyasint,omitempty"`
+
+	Release string `cbor:"13,keyasint,omitempty" json:",omitempty"` // only for a restart: instances that report another one are outdated
 }
 
 // Rollout is a rollout with its progress.
@@ -78,12 +80,14 @@ type Rollout struct {
 
 	AwaitsLost bool `cbor:"15,keyasint,omitempty" json:",omitempty"` // lost instances are targets, too; see services_lost.go
 
-	FollowsReplacements bool   `cbor:"16,keyasint,omitempty" json:",omitempty"` // see services_replacement.go; only for a restart
+	FollowsReplacements bool   `cbor:"16,keyasint,omitempty" json:",omitempty"` // see services_legacy_replacement.go; only for a restart
 	Failure             string `cbor:"17,keyasint,omitempty" json:",omitempty"` // the step's latest; only with FollowsReplacements
 
-	JudgesNew    bool   `cbor:"18,keyasint,omitempty" json:",omitempty"` // see services_restart.go; only with FollowsReplacements
+	JudgesNew    bool   `cbor:"18,keyasint,omitempty" json:",omitempty"` // see services_legacy_restart.go; only with FollowsReplacements
 	VacancyDueAt uint64 `cbor:"19,keyasint,omitempty" json:",omitempty"` // cluster time at which the next wait for a replacement ends
 	ObservedTo   uint64 `cbor:"20,keyasint,omitempty" json:",omitempty"` // equals ObserveTo once that has passed, while signs of life are awaited
+
+	Counts bool `cbor:"21,keyasint,omitempty" json:",omitempty"` // see services_restart.go; it takes the place of JudgesNew
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
@@ -106,13 +110,32 @@ type RolloutStep struct {
 
 	Exits []uint8 `cbor:"6,keyasint,omitempty" json:",omitempty"` // for each target, how many of its replacements have exited
 
-	// The other fields are only for a rollout with JudgesNew.
+	// The other fields are only for a rollout with JudgesNew, but Since also for one with Counts.
 	Places       []place `cbor:"7,keyasint,omitempty" json:",omitempty"`  // one for each target
 	Since        uint64  `cbor:"8,keyasint,omitempty" json:",omitempty"`  // later incarnations are new
 	SuspectSince uint64  `cbor:"9,keyasint,omitempty" json:",omitempty"`  // later incarnations are suspects if the rollout does not succeed
 	Suspects     int     `cbor:"10,keyasint,omitempty" json:",omitempty"` // how many of the first targets are suspects
 	LastStartAt  uint64  `cbor:"11,keyasint,omitempty" json:",omitempty"` // cluster time at which the newest target registered
 	MayShrink    bool    `cbor:"12,keyasint,omitempty" json:",omitempty"` // there is a reason why fewer new instances may come than it has targets
+
+	Progress *progress `cbor:"13,keyasint,omitempty" json:",omitempty"` // only for a rollout with Counts, once the step has begun
+}
+
+// Failures returns how many failures the rollout has counted in all its steps.
+func (p Rollout) Failures() int {
+	n := p.Strays
+	for _, step := range p.Steps {
+		if step.Progress != nil {
+			n += step.Progress.Failures
+			continue
+		}
+		for _, t := range step.Targets {
+			if t.State == TargetFailed {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // TargetState is the state of one instance in a rollout.
@@ -159,6 +182,12 @@ type NewRollout struct {
 	AwaitLost          bool `cbor:"4,keyasint,omitempty" json:",omitempty"` // see Rollout
 	FollowReplacements bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Rollout
 	JudgeNew           bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // see Rollout
+	Count              bool `cbor:"7,keyasint,omitempty" json:",omitempty"` // see Rollout
+}
+
+// RolloutOf returns the command for a rollout with today's rules. [Op.For] reduces it to those of an earlier level.
+func RolloutOf(rules RolloutRules) NewRollout {
+	return NewRollout{Rules: rules, AwaitLost: true, FollowReplacements: true, JudgeNew: true, Count: true}
 }
 
 func (NewRollout) kind() Kind { return kindNewRollout }
@@ -182,7 +211,8 @@ func (c NewRollout) apply(s *services) Result {
 	p.ID, p.CreatedAt, p.Creator = s.nextToken(), s.counters.Now, s.creator()
 	p.AwaitsLost = c.AwaitLost
 	p.FollowsReplacements = c.FollowReplacements && c.Rules.Intent == RolloutRestart
-	p.JudgesNew = c.JudgeNew && p.FollowsReplacements
+	p.Counts = c.Count && p.FollowsReplacements
+	p.JudgesNew = c.JudgeNew && p.FollowsReplacements && !p.Counts
 	s.putRollout(p)
 	if c.Start {
 		s.auditRollout("rollouts.start", p, c.WallMs, p.Rules.Reason)
@@ -205,6 +235,9 @@ func rolloutResult(p Rollout) Result {
 func (s *services) draft(c RolloutRules) (Rollout, Result) {
 	if !c.valid() {
 		return Rollout{}, refuse(CodeInvalid, "intent, services, canary, wave, times or reason out of bounds")
+	}
+	if len(c.Release) > ReleaseBytesMax || c.Release != "" && c.Intent != RolloutRestart {
+		return Rollout{}, refuse(CodeInvalid, "the release is too long, or the rollout is no restart")
 	}
 	for _, name := range c.Services {
 		if !s.services.has(name) {
@@ -446,7 +479,9 @@ func (c CancelRollout) apply(s *services) Result {
 // withdraw undoes the rollout's queued drains; with all, also the granted ones that can be undone. It stores the
 // rollout.
 func (s *services) withdraw(p Rollout, all bool) Rollout {
-	if p.Step < len(p.Steps) {
+	if p.Counts {
+		p = s.withdrawRestart(p, all)
+	} else if p.Step < len(p.Steps) {
 		p = p.own()
 		targets := p.Steps[p.Step].Targets
 		for i, t := range targets {
@@ -476,7 +511,11 @@ func (s *services) endRollout(p Rollout, to RolloutState, why string) Rollout {
 	}
 	p.State, p.Why, p.EndedAt, p.ObserveTo = to, why, s.counters.Now, 0
 	s.putRollout(p)
-	s.recordOutcome(p)
+	if p.Counts {
+		s.recordSuspicion(p)
+	} else {
+		s.recordOutcome(p)
+	}
 	if service != "" {
 		s.grantQueued(service) // the withdrawn drains may have made room for others
 	}
@@ -485,7 +524,11 @@ func (s *services) endRollout(p Rollout, to RolloutState, why string) Rollout {
 
 func (s *services) observed(id, due uint64) {
 	p, ok := s.rollouts.get(id)
-	if ok && (p.ObserveTo == due || p.VacancyDueAt == due) && p.State.underWay() {
+	isObservationOver := p.ObserveTo == due
+	if p.Counts { // a replica that has restored a snapshot has no timer in the other cases
+		isObservationOver = isObservationOver && p.State == RolloutRunning && p.ObservedTo != due
+	}
+	if ok && (isObservationOver || p.VacancyDueAt == due) && p.State.underWay() {
 		s.reconsider(p.Steps[p.Step].Service)
 	}
 }
@@ -501,8 +544,8 @@ func (s *services) rolloutOverdue(id, due uint64) {
 
 // hurryTargets limits the drains that a rollout asked for to the time of their phases.
 func (s *services) hurryTargets(p Rollout) {
-	for _, t := range p.Steps[p.Step].Targets {
-		if v, _ := s.instances.get(t.ID); v.Rollout == p.ID && v.State == InstanceDraining && v.KillAt == 0 {
+	for _, v := range s.askedBy(p) {
+		if v.State == InstanceDraining && v.KillAt == 0 {
 			s.putInstance(s.killedAt(v, max(1, v.drainMs())))
 		}
 	}
@@ -520,4 +563,10 @@ func (s *services) Rollouts(from uint64, visit func(Rollout) bool) {
 // newest.
 func (s *services) NewestRollouts(before uint64, visit func(Rollout) bool) {
 	newest(s.rollouts, before, visit)
+}
+
+// isFollowed reports whether a service is in a rollout with FollowsReplacements.
+func (s *services) isFollowed(service string) bool {
+	p, _ := s.rollouts.get(s.working[service])
+	return p.FollowsReplacements
 }

@@ -10,6 +10,9 @@ import (
 
 // How a rollout advances. advanceRollout is called whenever anything about a service has changed. It only looks at the
 // present state, so it does not matter what happened in between, or how often it is called.
+//
+// It hands a restart over to services_restart.go. The rest of this file stops the targets of a shutdown one by one. It also runs the
+// restarts of older logs, with the files services_legacy_*.go, so its branches for a restart are frozen too.
 
 // advanceRollout takes all steps of a service's rollout that are possible now. It reports whether it asked for a drain;
 // the caller must then examine the drain queue.
@@ -21,6 +24,9 @@ func (s *services) advanceRollout(service string) (asked bool) {
 	was, _ := s.rollouts.get(id)
 	if was.Step >= len(was.Steps) || was.Steps[was.Step].Service != service {
 		return false // another service's turn
+	}
+	if was.Counts {
+		return s.advanceRestart(was)
 	}
 	p := was.own()
 	run := rolloutRun{s: s, p: &p, step: &p.Steps[p.Step]}
@@ -347,6 +353,7 @@ type StepEstimate struct {
 	Instances, AtATime int
 	Rounds             int
 	DrainMs, RestartMs uint64 // assumed for each instance
+	Canary             int    // with the suspects that join it
 	OnRecord           int    // drains on which the estimate is based; 0 if it is based on the phase limits
 	WorstMs            uint64
 }
@@ -358,15 +365,15 @@ func (s *services) Outline(rules RolloutRules) (Rollout, Result) { return s.draf
 // longest on record.
 func (s *services) Estimate(p Rollout) Estimate {
 	var out Estimate
-	for _, step := range p.Steps {
-		e := s.estimateStep(p.Rules, step.Service)
+	for i, step := range p.Steps {
+		e := s.estimateStep(p.Rules, step.Service, s.planStep(p, i))
 		out.WorstMs += e.WorstMs
 		out.Steps = append(out.Steps, e)
 	}
 	return out
 }
 
-func (s *services) estimateStep(rules RolloutRules, service string) StepEstimate {
+func (s *services) estimateStep(rules RolloutRules, service string, plan stepPlan) StepEstimate {
 	e := StepEstimate{Service: service, Instances: s.members.count(service)}
 	if e.Instances == 0 {
 		return e
@@ -384,8 +391,14 @@ func (s *services) estimateStep(rules RolloutRules, service string) StepEstimate
 	}
 	e.AtATime = s.atATime(rules, v, e.Instances)
 	rest := e.Instances
-	if canary := share(rules.Canary, rules.CanaryPercent, e.Instances); canary > 0 && (canary < e.Instances || rules.Intent == RolloutRestart) {
-		e.Rounds, rest = rounds(canary, e.AtATime), rest-canary
+	if rules.Intent == RolloutShutdown {
+		plan.canarySize = share(rules.Canary, rules.CanaryPercent, e.Instances)
+		plan.canary = plan.canarySize
+	} else if plan.wave > 0 {
+		e.AtATime = min(e.AtATime, plan.wave)
+	}
+	if canary := min(plan.canary, e.Instances); canary > 0 && (canary < e.Instances || rules.Intent == RolloutRestart) {
+		e.Canary, e.Rounds, rest = canary, rounds(canary, min(e.AtATime, plan.canarySize)), rest-canary
 		e.WorstMs = rules.ObserveMs
 	}
 	e.Rounds += rounds(rest, e.AtATime)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // fleet returns a state with a service of n available instances: i0, i1 and so on.
@@ -38,6 +40,13 @@ func must(t testing.TB, s *State, c Command) Result {
 		t.Fatalf("%T: %+v", c, r)
 	}
 	return r
+}
+
+// started returns the command with which the server starts a rollout.
+func started(rules RolloutRules) NewRollout {
+	c := RolloutOf(rules)
+	c.Start = true
+	return c
 }
 
 func stateOf(s *State, id string) InstanceState {
@@ -81,7 +90,7 @@ func TestRollout_WavesWaitForTheSlowestAndTheBudgetHoldsWithin(t *testing.T) {
 	t.Parallel()
 	s := fleet(t, PutService{MaxUnavailable: 2}, 7)
 	f := &restarts{t, s, 99}
-	rollout := must(t, s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}, Canary: 1, Wave: 3}, Start: true}).Rollout.ID
+	rollout := must(t, s, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}, Canary: 1, Wave: 3})).Rollout.ID
 	for _, want := range [][]string{{"i0"}, {"i1", "i2"}, {"i3"}, {"i4", "i5"}, {"i6"}} { // a canary, then waves of three, of which two may stop at a time
 		if got := draining(s); !slices.Equal(got, want) {
 			t.Fatalf("%v drain, want %v: %v", got, want, targets(s, rollout))
@@ -104,7 +113,7 @@ func TestRollout_WavesWaitForTheSlowestAndTheBudgetHoldsWithin(t *testing.T) {
 	}
 }
 
-func TestRollout_HaltsAtTheFirstLossAndTakesBackWhatIsQueued(t *testing.T) {
+func TestLegacyRollout_HaltsAtTheLossOfAnOldInstanceAndTakesBackWhatIsQueued(t *testing.T) {
 	t.Parallel()
 	s := fleet(t, PutService{MaxUnavailable: 1}, 4)
 	rollout := must(t, s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}, Wave: 3}, Start: true}).Rollout.ID
@@ -122,7 +131,7 @@ func TestRollout_SuccessorThatNeverComesFailsIt(t *testing.T) {
 	t.Parallel()
 	hold := uint64(500)
 	s := fleet(t, PutService{MaxUnavailable: 1, RestartWaitMs: &hold}, 2)
-	rollout := must(t, s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}}, Start: true}).Rollout.ID
+	rollout := must(t, s, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}})).Rollout.ID
 	v, _ := s.Instance("i0")
 	must(t, s, FinishInstance{ID: "i0", Incarnation: v.Incarnation, Left: true})
 	if got := targets(s, rollout); got[0] != TargetWaiting || got[1] != TargetPending {
@@ -139,7 +148,7 @@ func TestRollout_SuccessorThatDiesBeforeItIsAvailableFailsIt(t *testing.T) {
 	settle := uint64(300)
 	s := fleet(t, PutService{MaxUnavailable: 1, MinReadyMs: &settle}, 2)
 	apply(t, s, 1, Entry{Now: s.Now() + settle, Ops: []Op{{Command: Tick{}}}})
-	rollout := must(t, s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}}, Start: true}).Rollout.ID
+	rollout := must(t, s, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}})).Rollout.ID
 	(&restarts{t, s, 99}).leave("i0")
 	if got := targets(s, rollout); got[0] != TargetWaiting {
 		t.Fatal(got)
@@ -154,7 +163,7 @@ func TestRollout_DeadlineAndPauseAfterTheCanary(t *testing.T) {
 	t.Parallel()
 	s := fleet(t, PutService{MaxUnavailable: 1}, 3)
 	f := &restarts{t, s, 99}
-	rollout := must(t, s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}, CanaryPercent: 5, ObserveMs: 1000, PauseAfter: true, DeadlineMs: 5000}, Start: true}).Rollout.ID
+	rollout := must(t, s, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}, CanaryPercent: 5, ObserveMs: 1000, PauseAfter: true, DeadlineMs: 5000})).Rollout.ID
 	f.leave("i0")
 	p, _ := s.Rollout(rollout)
 	if p.Stage != StageObserving || len(draining(s)) != 0 {
@@ -179,7 +188,7 @@ func TestRollout_PausedWhileItObserves(t *testing.T) {
 	t.Parallel()
 	s := fleet(t, PutService{MaxUnavailable: 1}, 3)
 	f := &restarts{t, s, 99}
-	rollout := must(t, s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}, Canary: 1, ObserveMs: 1000}, Start: true}).Rollout.ID
+	rollout := must(t, s, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}, Canary: 1, ObserveMs: 1000})).Rollout.ID
 	f.leave("i0")
 	must(t, s, PauseRollout{ID: rollout})
 	apply(t, s, 1, Entry{Now: s.Now() + 2000, Ops: []Op{{Command: Tick{}}}})
@@ -206,7 +215,7 @@ func TestRollout_ShutdownLiftsTheBudgetOfItsServiceAlone(t *testing.T) {
 	if got := draining(s); len(got) != 1 {
 		t.Fatal(got)
 	}
-	must(t, s, NewRollout{Rules: RolloutRules{Intent: RolloutShutdown, Services: []string{"svc"}, AllowZero: true}, Start: true})
+	must(t, s, started(RolloutRules{Intent: RolloutShutdown, Services: []string{"svc"}, AllowZero: true}))
 	if got := draining(s); len(got) != 3 {
 		t.Fatal(got)
 	}
@@ -236,8 +245,14 @@ func TestRollout_WorstTimeComesFromTheRecord(t *testing.T) {
 	}
 }
 
-// A rollout of a thousand instances must stay cheap, although each grant looks at all of them.
+// A rollout of a thousand instances must stay cheap, although each change looks at all of them. The rules of level 8 are the baseline.
 func BenchmarkRollout_Restart1000(b *testing.B) {
+	for _, level := range []int{feature.Level8, Level} {
+		b.Run(fmt.Sprint("level ", level), func(b *testing.B) { benchmarkRestart(b, level) })
+	}
+}
+
+func benchmarkRestart(b *testing.B, level int) {
 	for b.Loop() {
 		b.StopTimer()
 		s := New()
@@ -250,7 +265,7 @@ func BenchmarkRollout_Restart1000(b *testing.B) {
 			do(s, SetInstanceReady{ID: v.ID, Incarnation: v.Incarnation})
 		}
 		b.StartTimer()
-		do(s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}}, Start: true})
+		do(s, Op{Command: started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}})}.For(level).Command)
 		next := RolloutTargetsMax
 		for {
 			ids := draining(s)

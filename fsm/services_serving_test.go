@@ -147,7 +147,7 @@ func TestRollout_ShutdownKeepsTheBudgetOfServicesThatWait(t *testing.T) {
 	must(t, s, RegisterInstance{ID: "b", Session: "sb", Service: "base", Name: "b", TTLMs: 9000})
 	v, _ := s.Instance("b")
 	must(t, s, SetInstanceReady{ID: "b", Incarnation: v.Incarnation})
-	must(t, s, NewRollout{Rules: RolloutRules{Intent: RolloutShutdown, Services: []string{"base", "svc"}, AllowZero: true}, Start: true})
+	must(t, s, started(RolloutRules{Intent: RolloutShutdown, Services: []string{"base", "svc"}, AllowZero: true}))
 	must(t, s, DrainInstance{ID: "b", Intent: IntentRemove})
 	if stateOf(s, "i0") != InstanceDraining || stateOf(s, "b") != InstanceQueued {
 		t.Fatalf("i0 %s, b %s", stateOf(s, "i0"), stateOf(s, "b"))
@@ -161,7 +161,7 @@ func TestRollout_ShutdownKeepsTheBudgetOfServicesThatWait(t *testing.T) {
 func TestRollout_CountsLossesOfThoseThatAreNoTargets(t *testing.T) {
 	t.Parallel()
 	s := fleet(t, PutService{MaxUnavailable: 1}, 2)
-	rollout := must(t, s, NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}}, Start: true}).Rollout.ID
+	rollout := must(t, s, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}})).Rollout.ID
 	join(t, s, 50)
 	must(t, s, ExpireSession{ID: "si50", Generation: 1})
 	if p, _ := s.Rollout(rollout); p.State != RolloutFailed {

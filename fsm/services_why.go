@@ -300,6 +300,8 @@ func (s *services) WhyRollout(p Rollout) Why {
 		w := p.whyEnded(name + " has failed")
 		if p.Failure != "" {
 			w.Next = "Look at that instance's log. Then install the former release or a fix, and start a new rollout."
+		} else if step := p.Steps[p.Step]; step.Progress != nil && step.Progress.Shortage != "" {
+			w.Next = "Look at what starts the missing instances. If they are gone for good: quiesce service accept " + text.Shell(step.Service)
 		}
 		return w
 	case RolloutCancelled:
@@ -319,7 +321,17 @@ func (s *services) WhyRollout(p Rollout) Why {
 	case p.Stage == StageObserving:
 		w.Children = append(w.Children, Why{Text: "It observes the canary before it continues.", Ends: p.ObserveTo})
 	}
-	w.Children = shortened(append(w.Children, s.whyTargets(p, step)...))
+	causes := s.whyTargets(p, step)
+
+	// If the rollout waits for an instance that it has not stopped, the service may have been scaled down.
+	isWaiting := len(causes) == 0 || slices.ContainsFunc(step.Targets, func(t RolloutTarget) bool { return t.State == TargetWaiting })
+	owesNothing := step.Progress != nil && step.Progress.Owed == 0
+	if service, _ := s.services.get(step.Service); isWaiting && owesNothing && s.missing(service) > 0 {
+		shortage := s.whyMissing(service, s.missing(service))
+		shortage.Ends = p.VacancyDueAt
+		causes = append(causes, shortage)
+	}
+	w.Children = shortened(append(w.Children, causes...))
 	return w
 }
 
@@ -334,9 +346,10 @@ func (p Rollout) whyEnded(outcome string) Why {
 func (s *services) whyTargets(p Rollout, step RolloutStep) (out []Why) {
 	var next Instance
 	var lost []Why
+	judgesNew := p.Counts || p.JudgesNew
 	for _, t := range step.Targets {
 		v, known := s.instances.get(t.ID)
-		if !known || p.JudgesNew && t.Successor != "" { // a long observation outlasts the row of the stopped instance
+		if !known || judgesNew && t.Successor != "" { // a long observation outlasts the row of the stopped instance
 			v, known = s.instances.get(t.Successor)
 		}
 		switch {
@@ -346,7 +359,7 @@ func (s *services) whyTargets(p Rollout, step RolloutStep) (out []Why) {
 				Next: "The rollout fails unless it comes back or is replaced. If it is gone for good: quiesce service accept " + text.Shell(step.Service)})
 		case t.State == TargetQueued, t.State == TargetDraining, t.State == TargetWaiting:
 			w := s.WhyInstance(v)
-			if v.AwaitedUntil != 0 || p.JudgesNew && !v.State.Live() {
+			if v.AwaitedUntil != 0 || judgesNew && !v.State.Live() {
 				w.Ends, w.Next = cmp.Or(v.AwaitedUntil, p.VacancyDueAt), strings.TrimSpace("The rollout fails if it does not come in time. "+w.Next)
 			}
 			out = append(out, w)
@@ -358,4 +371,24 @@ func (s *services) whyTargets(p Rollout, step RolloutStep) (out []Why) {
 		return append(out, lost...)
 	}
 	return append([]Why{s.WhyNotTaken(next)}, lost...)
+}
+
+// starting returns an instance of a service that has never been ready, preferably the one with a given name.
+func (s *services) starting(service, name string) (found Instance, ok bool) {
+	if v, live := s.Named(service, name); live && !v.Served {
+		return v, true
+	}
+
+	// An instance with another name counts only if it does not continue an ended one of its own name.
+	awaited := map[string]bool{}
+	s.held.each(service, func(p pair) bool {
+		ended, _ := s.instances.get(p.name)
+		awaited[ended.Name] = true
+		return true
+	})
+	s.Members(service, func(v Instance) bool {
+		found, ok = v, !v.Served && !awaited[v.Name]
+		return !ok
+	})
+	return found, ok
 }

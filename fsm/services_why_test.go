@@ -36,7 +36,7 @@ func TestWhy_NamesTheCauseAndTheNextStep(t *testing.T) {
 		s.Rollouts(0, func(p Rollout) bool { w = s.WhyRollout(p); return true })
 		return w
 	}
-	restart := NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}}, Start: true}
+	restart := started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}})
 	settle := uint64(500)
 	for _, x := range []struct {
 		name  string
@@ -120,12 +120,14 @@ svc/pod0 was lost: it sent no keepalive. It was replaced 40 times, last by svc/p
 			must(t, s, ExpireSession{ID: "si2", Generation: 1})
 			must(t, s, restart)
 		}, rollout, `
-Rollout 4 has finished 0 of 2 instances of svc.
+Rollout 4 has finished 0 of 3 instances of svc.
   svc has 2 of its 3 instances available, and must keep at least 2.
     1 of the 3 instances of svc is missing.
     > Start what is missing. If fewer are enough from now on: quiesce service accept svc
       svc/pod2 was lost: it sent no keepalive. Its replacement has not started.
-      > Look at what starts it: systemctl status, docker ps, kubectl get pods.`},
+      > Look at what starts it: systemctl status, docker ps, kubectl get pods.
+  svc/pod2 is lost, and may still be running. [ends 120000]
+  > The rollout fails unless it comes back or is replaced. If it is gone for good: quiesce service accept svc`},
 		{"a paused rollout", PutService{MaxUnavailable: 1}, 1, func(s *State) {
 			must(t, s, restart)
 			s.Rollouts(0, func(p Rollout) bool { must(t, s, PauseRollout{ID: p.ID, Reason: "lunch"}); return false })

@@ -134,6 +134,7 @@ func (st *story) command() Command {
 	case 12:
 		c := RegisterInstance{ID: fmt.Sprintf("i%d", st.next), Session: fmt.Sprintf("is%d", st.next), Service: st.service(), Name: st.name("pod", 5), TTLMs: 1000,
 			Phases: []PhaseLimit{{Phase: "reject", LimitMs: uint64(st.r.IntN(50))}}, Platform: []string{"", "", "", PlatformKubernetes}[st.r.IntN(4)]}
+		c.MayScaleAway, c.Release = st.next%3 > 0, []string{"v1", "v1", "v1", "", "v2"}[st.next%5]
 		if st.next%2 == 0 {
 			c.NoUndoFrom, c.KeepIfLost = "reject", true
 			c.ProvesLife = st.next%4 == 0
@@ -303,6 +304,14 @@ func (st *story) rolloutCommand() Command {
 		ObserveMs: uint64(st.r.IntN(100)), PauseAfter: st.r.IntN(4) == 0, HaltAfter: uint32(1 + st.r.IntN(3)), DeadlineMs: uint64(st.r.IntN(3) * 2000)}
 	if st.r.IntN(3) == 0 {
 		c.Intent, c.AllowZero = RolloutShutdown, true
+	}
+	if st.next%7 < 4 {
+		if c.Intent == RolloutRestart && st.next%7 == 0 {
+			c.Release = "v1"
+		}
+		today := RolloutOf(c)
+		today.Start = st.r.IntN(3) > 0
+		return today
 	}
 	return NewRollout{Rules: c, Start: st.r.IntN(3) > 0, AwaitLost: st.next%3 > 0, FollowReplacements: st.next%3 > 1 || st.next%6 == 1, JudgeNew: st.next%6 < 3}
 }

@@ -60,8 +60,9 @@ func TestText_CutTextNeverMakesASnapshotUnreadable(t *testing.T) {
 	s := fresh(t, PutService{Name: service, MaxUnavailable: 1},
 		RegisterInstance{ID: "i", Session: "s", Service: service, Name: "pod", TTLMs: 1000},
 		SetInstanceReady{ID: "i", Incarnation: 1},
-		NewRollout{Rules: RolloutRules{Intent: RolloutRestart, Services: []string{service}}, Start: true})
+		started(RolloutRules{Intent: RolloutRestart, Services: []string{service}}))
 	must(t, s, ExpireSession{ID: "s", Generation: 1})
+	tick(t, s, LostWaitDefaultMs)
 	failed := 0
 	s.Rollouts(0, func(p Rollout) bool {
 		if p.State == RolloutFailed && len(p.Why) > ErrorBytesMax-utf8.UTFMax {

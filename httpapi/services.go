@@ -123,6 +123,12 @@ func serviceOf(v view, x fsm.Service) api.Service {
 	}
 	v.Members(x.Name, func(m fsm.Instance) bool {
 		out.Live[string(m.State)]++
+		if m.Release != "" {
+			if out.Releases == nil {
+				out.Releases = map[string]int{}
+			}
+			out.Releases[m.Release]++
+		}
 		return true
 	})
 	r, _ := v.Record(x.Name)

@@ -20,6 +20,9 @@ func (s *Server) registerInstance() operation[api.RegisterInstance, api.Register
 			if p := checkNewName("body.name", b.Name); p != nil {
 				return nil, p
 			}
+			if p := checkRelease(b.Release); p != nil {
+				return nil, p
+			}
 			labels, p := labelsOf(b.Labels)
 			if p != nil {
 				return nil, p
@@ -36,7 +39,8 @@ func (s *Server) registerInstance() operation[api.RegisterInstance, api.Register
 			}
 			return fsm.RegisterInstance{ID: randomID(), Session: randomID(), Service: b.Service, Name: b.Name, Address: b.Address, TTLMs: b.LeaseTTLMs,
 				GraceMs: grace, Phases: phases, Platform: b.Platform, Labels: labels,
-				Continues: b.Continues, NoUndoFrom: noUndoFrom(b), KeepIfLost: true, KeepsStart: b.Continues != "", ProvesLife: provesLife(b)}, nil
+				Continues: b.Continues, NoUndoFrom: noUndoFrom(b), KeepIfLost: true, KeepsStart: b.Continues != "", ProvesLife: provesLife(b),
+				MayScaleAway: true, Release: b.Release}, nil
 		},
 		answer: func(r fsm.Result) (api.Registered, int) {
 			s.rep.View(func(st *fsm.State) {
@@ -303,7 +307,7 @@ func (s *Server) findInstance(v view, id string) (api.Instance, uint64, fsm.Code
 
 func (s *Server) instanceOf(v view, x fsm.Instance) api.Instance {
 	out := api.Instance{ID: x.ID, Service: x.Service, Name: x.Name, Incarnation: x.Incarnation, Session: x.Session, Address: x.Address,
-		Platform: x.Platform, GraceMs: x.GraceMs, Phases: []api.PhaseTime{}, Available: x.Available(), Failing: x.Failing, Intent: x.Intent, Reason: x.Reason, Phase: x.Phase,
+		Release: x.Release, Platform: x.Platform, GraceMs: x.GraceMs, Phases: []api.PhaseTime{}, Available: x.Available(), Failing: x.Failing, Intent: x.Intent, Reason: x.Reason, Phase: x.Phase,
 		Counters: s.countersOf(x), Rollout: x.Rollout, AwaitedForMs: v.until(x.AwaitedUntil), Leftovers: len(x.Keys), LocksFreed: int(x.LocksFreed), Index: x.Index, Labels: labelsShown(x),
 		InstanceStatus: api.InstanceStatus{State: string(x.State), Ticket: x.Ticket, Grant: x.Grant, OverBudget: x.OverBudget}}
 	if x.State == fsm.InstanceDraining {

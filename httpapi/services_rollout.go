@@ -20,7 +20,9 @@ func (s *Server) newRolloutOp() operation[api.NewRollout, api.RolloutStatus] {
 			if p != nil {
 				return nil, p
 			}
-			return fsm.NewRollout{Rules: rules, Start: c.body.Start, WallMs: wallMs(), AwaitLost: true, FollowReplacements: true, JudgeNew: true}, nil
+			command := fsm.RolloutOf(rules)
+			command.Start, command.WallMs = c.body.Start, wallMs()
+			return command, nil
 		},
 		answer: rolloutStatus,
 	}
@@ -85,6 +87,11 @@ func rulesOf(b *api.RolloutRules) (fsm.RolloutRules, *refusal) {
 		return fsm.RolloutRules{}, invalid("body.wave", "cannot be combined with wave_percent")
 	case b.AllowZero && b.Intent == api.RolloutRestart:
 		return fsm.RolloutRules{}, invalid("body.allow_zero", "is only for intent shutdown: a restart always keeps to the budget")
+	case b.Release != "" && b.Intent != api.RolloutRestart:
+		return fsm.RolloutRules{}, invalid("body.release", "is only for intent restart")
+	}
+	if p := checkRelease(b.Release); p != nil {
+		return fsm.RolloutRules{}, p
 	}
 	for _, name := range b.Services {
 		if p := checkSlug("body.services", name); p != nil {
@@ -92,7 +99,16 @@ func rulesOf(b *api.RolloutRules) (fsm.RolloutRules, *refusal) {
 		}
 	}
 	return fsm.RolloutRules{Intent: b.Intent, Services: b.Services, AllowZero: b.AllowZero, Canary: b.Canary, CanaryPercent: b.CanaryPercent, Wave: b.Wave,
-		WavePercent: b.WavePercent, ObserveMs: b.ObserveMs, PauseAfter: b.PauseAfter, HaltAfter: b.HaltAfter, DeadlineMs: b.DeadlineMs, Reason: b.Reason}, checkReason(b.Reason)
+		WavePercent: b.WavePercent, ObserveMs: b.ObserveMs, PauseAfter: b.PauseAfter, HaltAfter: b.HaltAfter, DeadlineMs: b.DeadlineMs, Reason: b.Reason,
+		Release: b.Release}, checkReason(b.Reason)
+}
+
+// checkRelease counts bytes, where the schema counts characters.
+func checkRelease(release string) *refusal {
+	if len(release) > api.ReleaseBytesMax {
+		return overLimit(api.CodeInvalid, "body.release: too long", api.ReleaseBytesMax)
+	}
+	return nil
 }
 
 // rolloutOp returns an operation that sends one command to a rollout.
@@ -164,11 +180,11 @@ func findRollout(v view, id string) (api.Rollout, uint64, fsm.Code) {
 
 func rolloutOf(v view, x fsm.Rollout, whole bool) api.Rollout {
 	r := x.Rules
-	out := api.Rollout{ID: x.ID, State: string(x.State), Why: x.Why, Steps: []api.RolloutStep{}, Step: x.Step, Stage: x.Stage, Failures: x.Strays, Index: x.Index,
+	out := api.Rollout{ID: x.ID, State: string(x.State), Why: x.Why, Steps: []api.RolloutStep{}, Step: x.Step, Stage: x.Stage, Failures: x.Failures(), Index: x.Index,
 		ObserveRemainingMs: v.until(x.ObserveTo), RolloutRules: api.RolloutRules{Intent: r.Intent, Services: r.Services, AllowZero: r.AllowZero, Canary: r.Canary,
 			CanaryPercent: r.CanaryPercent, Wave: r.Wave, WavePercent: r.WavePercent, ObserveMs: r.ObserveMs, PauseAfter: r.PauseAfter, HaltAfter: r.HaltAfter,
-			DeadlineMs: r.DeadlineMs, Reason: r.Reason}}
-	out.Unreached = x.Unreached()
+			DeadlineMs: r.DeadlineMs, Reason: r.Reason, Release: r.Release}}
+	out.Unreached, out.PausedAfterCanary = x.Unreached(), x.PausedAfterCanary()
 	if x.ID != 0 {
 		out.AgeMs = v.since(x.CreatedAt)
 	}
@@ -193,7 +209,7 @@ func rolloutOf(v view, x fsm.Rollout, whole bool) api.Rollout {
 
 // stepOf returns a step, and adds its instances to the rollout's sums.
 func stepOf(v view, x fsm.Rollout, i int, step fsm.RolloutStep, whole bool, sums *api.Rollout) api.RolloutStep {
-	out := api.RolloutStep{Service: step.Service, State: "pending", Canary: step.Canary, Wave: step.Wave}
+	out := api.RolloutStep{Service: step.Service, State: "pending", Canary: min(step.Canary, len(step.Targets)), Wave: step.Wave}
 	switch {
 	case i < x.Step || x.State == fsm.RolloutSucceeded:
 		out.State = "done"
@@ -205,17 +221,19 @@ func stepOf(v view, x fsm.Rollout, i int, step fsm.RolloutStep, whole bool, sums
 	}
 	sums.Total += len(step.Targets)
 	for n, t := range step.Targets {
-		// The command line recognizes the pause after the canary by all other targets being pending or skipped. An instance
-		// that has ended by itself meanwhile must not hide that pause.
-		if x.JudgesNew && x.PausedAfterCanary() && i == x.Step && n >= step.Canary && t.State != fsm.TargetPending && t.State != fsm.TargetFailed {
-			t.State = fsm.TargetSkipped
+		// An instance that needs no replacement is no work, and a crash loop leaves many of those.
+		switch {
+		case t.State == fsm.TargetDone:
+			sums.Done++
+		case t.State == fsm.TargetSkipped && x.Counts:
+			sums.Total--
 		}
 
-		switch t.State {
-		case fsm.TargetFailed:
-			sums.Failures++
-		case fsm.TargetDone:
-			sums.Done++
+		// Older command lines recognize the pause after the canary by all other targets being pending or skipped. An instance
+		// that has ended or failed meanwhile must not hide that pause.
+		isBehindCanary := x.PausedAfterCanary() && i == x.Step && n >= step.Canary
+		if (x.Counts || x.JudgesNew) && isBehindCanary && t.State != fsm.TargetPending {
+			t.State = fsm.TargetSkipped
 		}
 		if whole {
 			out.Targets = append(out.Targets, api.RolloutTarget{ID: t.ID, Name: t.Name, State: string(t.State), Successor: t.Successor, Why: t.Why})
@@ -227,7 +245,7 @@ func stepOf(v view, x fsm.Rollout, i int, step fsm.RolloutStep, whole bool, sums
 func estimateOf(e fsm.Estimate) *api.Estimate {
 	out := &api.Estimate{WorstMs: e.WorstMs, Services: []api.StepEstimate{}}
 	for _, x := range e.Steps {
-		out.Services = append(out.Services, api.StepEstimate{Service: x.Service, Instances: x.Instances, AtATime: x.AtATime, Rounds: x.Rounds, DrainMs: x.DrainMs,
+		out.Services = append(out.Services, api.StepEstimate{Service: x.Service, Instances: x.Instances, Canary: x.Canary, AtATime: x.AtATime, Rounds: x.Rounds, DrainMs: x.DrainMs,
 			RestartMs: x.RestartMs, OnRecord: x.OnRecord, WorstMs: x.WorstMs})
 	}
 	return out

@@ -42,6 +42,7 @@ type RegisterInstance struct {
 
 	Continues  string `json:"continues,omitempty" maxLength:"64" doc:"Id of this process's lost incarnation, whose place in a rollout the new one takes"`
 	NoUndoFrom string `json:"no_undo_from,omitempty" enum:",reject,consumers,transactions,flush,locks" doc:"A drain cannot be undone once this phase was reported. Default: locks"`
+	Release    string `json:"release,omitempty" maxLength:"64" doc:"The release that the process runs, such as a version or a commit"`
 }
 
 // PhaseTime is the limit of one phase of a drain.
@@ -165,6 +166,7 @@ type Instance struct {
 	Session      string            `json:"session"`
 	Address      string            `json:"address,omitempty"`
 	Labels       map[string]string `json:"labels,omitempty"`
+	Release      string            `json:"release,omitempty" doc:"The release that it has reported"`
 	Platform     string            `json:"platform,omitempty"`
 	GraceMs      uint64            `json:"grace_ms"`
 	Phases       []PhaseTime       `json:"phases"`

@@ -12,6 +12,7 @@ const (
 	IDBytesMax         = 64
 	RequestIDBytesMax  = 128
 	ReasonBytesMax     = 256
+	ReleaseBytesMax    = 64
 	AddressBytesMax    = 256
 	SpecBytesMax       = 32 << 10
 	PreparedDefaultMs  = 30_000 // until the leader checks whether a transaction has ended

@@ -46,9 +46,10 @@ type RolloutRules struct {
 	WavePercent   uint32   `json:"wave_percent,omitempty" maximum:"100" doc:"Rounded up"`
 	ObserveMs     uint64   `json:"observe_ms,omitempty" maximum:"86400000" doc:"How long to observe the service after the canary; the rollout then continues if no instance was lost"`
 	PauseAfter    bool     `json:"pause_after_canary,omitempty" doc:"After the observation, wait until the rollout is resumed"`
-	HaltAfter     uint32   `json:"halt_after,omitempty" maximum:"1000" doc:"The rollout fails when this many instances of a service were lost or forced, or had no replacement; 0 means 1"`
+	HaltAfter     uint32   `json:"halt_after,omitempty" maximum:"1000" doc:"The rollout fails when this many new instances of a service have failed, or are missing; 0 means 1"`
 	DeadlineMs    uint64   `json:"deadline_ms,omitempty" maximum:"604800000" doc:"Time after its start when the rollout fails if it has not ended; 0: none"`
 	Reason        string   `json:"reason,omitempty" maxLength:"256"`
+	Release       string   `json:"release,omitempty" maxLength:"64" doc:"Only for a restart: restart the instances that report another release, and fail if one starts with another"`
 }
 
 // RolloutWish is the body of start, pause, resume and cancel.
@@ -77,6 +78,8 @@ type Rollout struct {
 	Index              uint64        `json:"index"`
 
 	Unreached []string `json:"unreached,omitempty" doc:"Lost instances that it has not stopped and that may still be running, as service/name"`
+
+	PausedAfterCanary bool `json:"paused_after_canary,omitempty" doc:"It has observed its canary, and waits to be resumed because of pause_after_canary"`
 }
 
 // RolloutStatus is the answer to the commands of a rollout.
@@ -92,7 +95,7 @@ type RolloutStep struct {
 	State   string          `json:"state" enum:"pending,running,done"`
 	Canary  int             `json:"canary,omitempty" doc:"Number of targets that come first"`
 	Wave    int             `json:"wave,omitempty" doc:"Number of targets at a time; 0: as many as the budget allows"`
-	Targets []RolloutTarget `json:"targets,omitempty" doc:"Instances that were live when the step began, in the order in which they stop, and then the lost ones; only if one rollout is requested"`
+	Targets []RolloutTarget `json:"targets,omitempty" doc:"Instances that were down or outdated when the step began, in the order in which they stop, and then the lost ones; only if one rollout is requested"`
 }
 
 // RolloutTarget is one instance of a step.
@@ -114,6 +117,7 @@ type Estimate struct {
 type StepEstimate struct {
 	Service   string `json:"service"`
 	Instances int    `json:"instances"`
+	Canary    int    `json:"canary,omitempty" doc:"Instances that come before the observation, with those of an unsuccessful rollout"`
 	AtATime   int    `json:"at_a_time"`
 	Rounds    int    `json:"rounds"`
 	DrainMs   uint64 `json:"drain_ms" doc:"Assumed for each drain"`

@@ -64,6 +64,7 @@ type Service struct {
 	Room        int            `json:"room" doc:"Number of drains that could be granted now"`
 	Queued      int            `json:"queued"`
 	Live        map[string]int `json:"live" doc:"Live instances by state"`
+	Releases    map[string]int `json:"releases,omitempty" doc:"Live instances by the release that they report"`
 	Drains      DrainRecord    `json:"drains"`
 	Index       uint64         `json:"index" doc:"Revision of its last change"`
 }

@@ -30,6 +30,7 @@ var suites = []suite{
 	{name: "frameworks", load: 1},
 	{name: "page", load: 1},
 	{name: "stopping", load: 1},
+	{name: "simulation", load: 1},
 	{name: "abuse", load: 1},
 	{name: "typescript", load: 0.6},
 	{name: "audit", load: 1},

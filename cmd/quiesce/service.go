@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -92,6 +94,9 @@ func writeService(w io.Writer, s api.Service) {
 	t.add("may stop", roomOf(s))
 	t.add("queued", number(s.Queued))
 	t.add("live", liveOf(s.Live))
+	if len(s.Releases) > 0 {
+		t.add("releases", releasesOf(s))
+	}
 	t.add("available after", span(s.MinReadyMs))
 	t.add("waits", fmt.Sprintf("%s for the replacement of a stopped instance, %s for that of a lost one",
 		span(s.RestartWaitMs), span(s.LostWaitMs)))
@@ -106,6 +111,24 @@ func writeService(w io.Writer, s api.Service) {
 		t.add("crashes", fmt.Sprintf("%d; %s ago, %s", d.Crashes, span(d.LastCrashAgeMs), d.LastCrash))
 	}
 	t.write(w)
+}
+
+// releasesOf counts the live instances of each release.
+func releasesOf(s api.Service) string {
+	var counts []string
+	unnamed := 0
+	for _, n := range s.Live {
+		unnamed += n
+	}
+	for _, release := range slices.Sorted(maps.Keys(s.Releases)) {
+		counts = append(counts, fmt.Sprintf("%d of %s", s.Releases[release], release))
+		unnamed -= s.Releases[release]
+	}
+
+	if unnamed > 0 {
+		counts = append(counts, fmt.Sprintf("%d without a release", unnamed))
+	}
+	return strings.Join(counts, ", ")
 }
 
 func ofReplicas(s api.Service) string {

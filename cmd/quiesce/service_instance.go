@@ -155,6 +155,9 @@ func writeInstance(w io.Writer, i api.Instance) {
 	if i.Intent != "" {
 		about.add("drain", strings.TrimSuffix(fmt.Sprintf("to %s: %s", i.Intent, i.Reason), ": "))
 	}
+	if i.Release != "" {
+		about.add("release", i.Release)
+	}
 	about.add("address", i.Address)
 	about.add("labels", labelsOf(i.Labels))
 	about.add("grace", strings.TrimSuffix(span(i.GraceMs)+" "+i.Platform, " ")+phasesOf(i.Phases))

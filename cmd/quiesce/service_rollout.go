@@ -130,6 +130,7 @@ func rulesOfRollout(r api.RolloutRules) []string {
 			rules = append(rules, fmt.Sprintf(format, args...))
 		}
 	}
+	add(r.Release != "", "release %s", r.Release)
 	add(r.Canary > 0, "canary %d", r.Canary)
 	add(r.CanaryPercent > 0, "canary %d%%", r.CanaryPercent)
 	add(r.ObserveMs > 0, "observe %s", span(r.ObserveMs))
@@ -166,6 +167,11 @@ func writeEstimate(w io.Writer, e api.Estimate) {
 	}
 	t.write(w)
 	fmt.Fprintf(w, "at worst %s in all\n", span(e.WorstMs))
+	for _, s := range e.Services {
+		if s.Canary > 0 {
+			fmt.Fprintf(w, "the canary of %s would be %d of its %d instances\n", plain(s.Service), s.Canary, s.Instances)
+		}
+	}
 }
 
 func (c *cli) rolloutCancel() *cobra.Command {
@@ -224,9 +230,10 @@ const rolloutNewLong = `Create a rollout that restarts or stops services, in the
 also after this command has ended.
 
 For each service the rollout restarts the canary, observes it, and restarts the others: in waves, or as many at
-a time as the disruption budget allows. It fails when a new instance crashes, fails its ready check, or is lost
-or forced, and when no replacement comes. --halt-after tolerates some such failures. To retry or to roll back,
-install the release and run the same command again: it begins with the instances of the failed rollout.
+a time as the disruption budget allows. It succeeds when no outdated instance is left, and as many new ones are
+available as the service should have. It fails when a new instance crashes, fails its ready check, or is lost
+or forced, and when an instance stays missing. --halt-after tolerates some such failures. To retry or to roll
+back, install the release and run the same command again: it begins with the instances of the failed rollout.
 
 --check runs a command repeatedly while the canary is observed. If the command fails, the rollout fails. If it
 succeeds until the observation is over, the rollout goes on. The checks need this program: if it ends, the
@@ -252,6 +259,8 @@ func (c *cli) rolloutNew() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&d.ask.Intent, "intent", api.RolloutRestart, "restart or shutdown")
 	flags.StringSliceVar(&d.ask.Services, "service", nil, "service to restart or stop; can be repeated")
+	flags.StringVar(&d.ask.Release, "release", "",
+		"restart only the instances that report another release, and fail if one starts with another")
 	flags.StringVar(&d.canary, "canary", "",
 		"how many instances of each service to restart first: a number or a percentage, such as 5%")
 	flags.StringVar(&d.wave, "wave", "",

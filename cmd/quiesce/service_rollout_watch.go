@@ -140,10 +140,21 @@ func (c *cli) warnOfUnreached(ctx context.Context, p api.Rollout) {
 		}
 	}
 	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
+	names = slices.Compact(names)
+
+	// A crash loop leaves one lost instance for each start, unless the names are fixed.
+	if len(names) > unreachedShownMax {
+		c.say(fmt.Sprintf("warning: %d instances are lost, such as %s, so the rollout could not stop them. Make sure that their processes have ended",
+			len(names), names[0]))
+		return
+	}
+	for _, name := range names {
 		c.say("warning: " + name + " is lost, so the rollout could not stop it. Make sure that its process has ended")
 	}
 }
+
+// unreachedShownMax is the number of lost instances that each get a warning.
+const unreachedShownMax = 3
 
 // rolloutVerdict reports whether a rollout has ended, and returns the error for the exit code.
 func rolloutVerdict(p api.Rollout) (bool, error) {
@@ -260,10 +271,13 @@ func (k *rolloutChecks) wait() time.Duration {
 // observing reports whether the canary is being observed now.
 func observing(p api.Rollout) bool { return p.State == api.RolloutRunning && p.Stage == stageObserving }
 
-// observed reports whether the rollout has observed its canary and waits to be resumed. If an operator paused it
-// earlier, it is still in the stage of the canary or the observation; if later, it has already asked more instances to
-// stop.
+// observed reports whether the rollout has observed its canary and waits to be resumed. Older nodes do not say so.
+// There, if an operator paused it earlier, it is still in the stage of the canary or the observation; if later, it has
+// already asked more instances to stop.
 func observed(p api.Rollout) bool {
+	if p.PausedAfterCanary {
+		return true
+	}
 	step := stepOf(p)
 	return p.State == api.RolloutPaused && p.Stage == stageWaves && len(step.Targets) >= step.Canary &&
 		!slices.ContainsFunc(step.Targets[step.Canary:], func(t api.RolloutTarget) bool { return t.State != api.TargetPending && t.State != api.TargetSkipped })
@@ -325,17 +339,42 @@ func (k *rolloutChecks) tell(ctx context.Context, verb string, wish api.RolloutW
 	}
 }
 
-// check runs the command once. The command and its children are in a process group, which is killed when its time is
-// over.
+// check runs the command for each service that is being observed, until it fails.
 func (k *rolloutChecks) check(ctx context.Context) (output string, err error) {
+	for _, service := range observedServices(k.now) {
+		if output, err = k.checkService(ctx, service); err != nil {
+			break
+		}
+	}
+	return output, err
+}
+
+// observedServices returns the current service. In a rollback, the services just before it may have had no canary of their own, and
+// are then observed with it.
+func observedServices(p api.Rollout) []string {
+	services := []string{stepOf(p).Service}
+	for _, step := range slices.Backward(p.Steps[:min(p.Step, len(p.Steps))]) {
+		if step.Canary > 0 {
+			break
+		}
+		if len(step.Targets) > 0 {
+			services = append(services, step.Service)
+		}
+	}
+	return services
+}
+
+// checkService runs the command once. The command and its children are in a process group, which is killed when its time is
+// over.
+func (k *rolloutChecks) checkService(ctx context.Context, service string) (output string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, k.how.checkTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", k.how.check)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = checkKillWait // for processes that left the group and still have the pipe
-	cmd.Env = append(os.Environ(), client.EnvAddrs+"="+strings.Join(k.cli.addrs, ","), envRollout+"="+k.id, envRolloutService+"="+stepOf(k.now).Service)
-	cmd.Env = append(cmd.Env, legacyCheckEnv(k.id, stepOf(k.now).Service)...)
+	cmd.Env = append(os.Environ(), client.EnvAddrs+"="+strings.Join(k.cli.addrs, ","), envRollout+"="+k.id, envRolloutService+"="+service)
+	cmd.Env = append(cmd.Env, legacyCheckEnv(k.id, service)...)
 	end := &tail{max: checkOutputMax}
 	cmd.Stdout, cmd.Stderr = end, end
 	err = cmd.Run()

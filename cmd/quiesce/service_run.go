@@ -30,6 +30,7 @@ type serviceRun struct {
 	service      string
 	name         string
 	address      string
+	release      string
 	grace        time.Duration
 	lameDuck     time.Duration
 	timeout      time.Duration // for the command after its signal, or 0
@@ -99,6 +100,8 @@ func (c *cli) runCommand() *cobra.Command {
 	flags.StringVar(&r.name, "name", c.getenv(client.EnvInstance),
 		"name of the instance, which should stay the same across restarts ($"+client.EnvInstance+", default the host name with a random part)")
 	flags.StringVar(&r.address, "address", "", "host:port of the instance; without it, the endpoints of the service leave it out")
+	flags.StringVar(&r.release, "release", c.getenv(client.EnvRelease),
+		"the release that the command is, such as a version or a commit, for quiesce rollout new --release ($"+client.EnvRelease+")")
 	flags.DurationVar(&r.grace, "grace", graceFrom(c.getenv(client.EnvGrace)),
 		"time between the platform's SIGTERM and its SIGKILL; set a little less ($"+client.EnvGrace+")")
 	flags.DurationVar(&r.lameDuck, "lame-duck", 0,
@@ -267,7 +270,7 @@ func (c *cli) withKey(options []client.Option) ([]client.Option, error) {
 const joinAfterSignal = 100 * time.Millisecond
 
 func (s *serving) options() []client.Option {
-	options := []client.Option{client.FromEnv(), client.Addrs(s.cli.addrs...), client.Name(s.name), client.Address(s.address),
+	options := []client.Option{client.FromEnv(), client.Addrs(s.cli.addrs...), client.Name(s.name), client.Address(s.address), client.Release(s.release),
 		client.ManualReady(), client.ReadyCheck(s.gate.check()), client.Unguarded(), client.Signals(s.stops),
 		client.NoUndoFrom(client.PhaseReject), // the command gets its signal then
 		client.Labels(map[string]string{markLabel: s.mark, "command": text.Clip(s.command[0], api.LabelValueMax)}),

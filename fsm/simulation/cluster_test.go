@@ -3,38 +3,60 @@ package simulation
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/quiescehq/quiesce/fsm"
 )
 
 // Times are in seconds.
 const (
-	service  = "web"
 	leaseTTL = 10
 	minReady = 10
 	observe  = 40
 )
 
+// variant is what a history is played against.
+type variant struct {
+	level         int
+	ignoresBudget bool // the cluster is told a budget that allows every drain
+}
+
 // world is one history.
 type world struct {
 	*rand.Rand
-	platform
+	variant
 
 	state *fsm.State
-	level int
 	term  uint64
 	now   int
 
-	budget    fsm.PutService
-	rules     fsm.RolloutRules
-	installed *release
-	slots     []*slot
-	sessions  []*process // the processes whose lease has not ended, which includes dead ones
-	started   int
-	attempt   *attempt // the running rollout, if any
+	fleets        []*fleet // in the order of a rollout
+	rules         fsm.RolloutRules
+	namesReleases bool
+	started       int
+	rollout       uint64 // the running one, or 0
 
 	history  []string
 	violated string // the first property that did not hold
+	declared bool   // an operator had to declare a scale-down
+}
+
+// fleet is a service with its platform.
+type fleet struct {
+	*world
+	platform
+
+	budget    fsm.PutService
+	installed *release
+	slots     []*slot
+	sessions  []*process // the processes whose lease has not ended, which includes dead ones
+	attempt   *attempt   // the running rollout, once it has reached the service
+
+	holder    *process // of the lock that makes one of a pair active
+	unproven  int      // scale-ups since all instances were last available together
+	evictions int      // restarts by SIGTERM
+	mistaken  int      // how many of them a rollout may have taken for a scale-down
+	shrunk    bool     // it was scaled down without a declaration
 }
 
 func (w *world) log(format string, args ...any) {
@@ -55,23 +77,42 @@ func (w *world) oneIn(n int) bool { return w.IntN(n) == 0 }
 // apply logs a command as a leader does, without the fields that the level of the cluster lacks.
 func (w *world) apply(c fsm.Command) fsm.Result {
 	results, changes := w.state.Apply(w.term, fsm.Entry{Now: uint64(w.now) * 1000, Ops: []fsm.Op{fsm.Op{Command: c}.For(w.level)}})
+	if made := results[0].Rollout; made != nil {
+		w.rollout = made.ID
+	}
+	if slices.ContainsFunc(w.fleets, func(f *fleet) bool { return f.attempt == nil }) {
+		w.noteSteps()
+	}
+
 	for _, change := range changes {
-		for _, p := range w.sessions {
-			if change.Table == "instances" && change.Key == p.id {
-				w.inform(p)
+		for _, f := range w.fleets {
+			for _, p := range f.sessions {
+				if change.Table == "instances" && change.Key == p.id {
+					f.inform(p)
+				}
 			}
 		}
 	}
 	return results[0]
 }
 
+// noteSteps begins the attempt of each service that the rollout has reached.
+func (w *world) noteSteps() {
+	p, _ := w.state.Rollout(w.rollout)
+	for i, step := range p.Steps {
+		if f := w.fleets[i]; step.Begun && f.attempt == nil {
+			f.attempt = &attempt{lastOld: w.started}
+		}
+	}
+}
+
 // inform gives a process the news about its instance.
-func (w *world) inform(p *process) {
+func (f *fleet) inform(p *process) {
 	was := p.row.State
-	p.row, _ = w.state.Instance(p.id)
+	p.row, _ = f.state.Instance(p.id)
 	p.hasNews = true
 	if was != fsm.InstanceDraining && p.row.State == fsm.InstanceDraining && p.row.Rollout != 0 {
-		w.checkDrain(p)
+		f.checkDrain(p)
 	}
 }
 
@@ -80,41 +121,45 @@ func (w *world) pass(seconds int) {
 	for range seconds {
 		w.now++
 		w.apply(fsm.Tick{})
-		w.lead()
-		w.disturb()
-		for _, s := range w.slots {
-			w.supervise(s)
+
+		changesLeader := w.now%30 == 0 && w.oneIn(5)
+		if changesLeader {
+			w.term++
+			w.apply(fsm.TermStart{Node: "n"})
+			w.log("the leader changes")
 		}
-		for _, p := range w.sessions {
-			w.run(p)
+
+		for _, f := range w.fleets {
+			f.expireLeases(changesLeader)
+			f.disturb()
+			for _, s := range f.slots {
+				f.supervise(s)
+			}
+			for _, p := range f.sessions {
+				f.run(p)
+			}
+			f.noteProof()
 		}
 	}
 }
 
-// lead expires leases, and sometimes changes the leader, which extends them.
-func (w *world) lead() {
-	changes := w.now%30 == 0 && w.oneIn(5)
-	if changes {
-		w.term++
-		w.apply(fsm.TermStart{Node: "n"})
-		w.log("the leader changes")
-	}
-
+// expireLeases does the leader's work. A new leader extends all leases.
+func (f *fleet) expireLeases(isNewLeader bool) {
 	var kept []*process
-	for _, p := range w.sessions {
-		if changes {
-			p.leaseEnd, p.hasNews = w.now+leaseTTL, true
+	for _, p := range f.sessions {
+		if isNewLeader {
+			p.leaseEnd, p.hasNews = f.now+leaseTTL, true
 		}
-		if p.row.State.Live() && w.now > p.leaseEnd {
-			session, _ := w.state.Session(p.id)
-			w.log("the lease of %s ends", p)
-			w.apply(fsm.ExpireSession{ID: p.id, Generation: session.Generation})
+		if p.row.State.Live() && f.now > p.leaseEnd {
+			session, _ := f.state.Session(p.id)
+			f.log("the lease of %s ends", p)
+			f.apply(fsm.ExpireSession{ID: p.id, Generation: session.Generation})
 		}
 		if p.row.State.Live() || !p.ended {
 			kept = append(kept, p)
 		}
 	}
-	w.sessions = kept
+	f.sessions = kept
 }
 
 // keepalive is logged only if a leader would log it.

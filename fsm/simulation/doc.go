@@ -1,15 +1,22 @@
 // Package simulation tests rollouts against a model of platforms, releases and operators, without processes or real time.
 //
-// Unlike Quiesce, the model knows which release each process runs. Each seed gives one history, in which these properties must hold:
+// The model knows which release each process runs, and how many processes each platform wants. Each seed gives one history, in which
+// these properties must hold:
 //
-//	good      A good release succeeds at its first attempt, whatever the former release does. Then no older process runs.
-//	bad       A bad release never succeeds. However often it is retried, rollouts put it on no more healthy instances than
-//	          the canary or the first wave has.
+//	good      A good release succeeds at its first attempt, whatever the former release does. Then no outdated process runs.
+//	          After a scale-down that nobody has declared it may fail, if it says what to declare.
+//	bad       A bad release fails.
+//	confined  However often a bad release is retried, rollouts put it on no more healthy instances than the canary or the first wave has.
 //	rollback  A rollback replaces the bad instances first, and succeeds at its first attempt.
+//	complete  A rollout never succeeds while fewer processes of its release serve than the platform wants.
 //	budget    No drain that a rollout asks for leaves fewer processes serving than the budget requires.
 //
-// A failure prints the shortest history that shows it. To play more histories, or one again:
+// Each failure that --halt-after tolerates loosens bad, confined and complete by one instance. The method unknowable lists the
+// instances that no evidence shows to be missing.
+//
+// A failure prints the shortest history that shows it. To play more histories, one again, or those of an earlier level:
 //
 //	go test ./fsm/simulation -histories 100000
 //	go test ./fsm/simulation -histories 1 -seed 7
+//	go test ./fsm/simulation -level 8
 package simulation

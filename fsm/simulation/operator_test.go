@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/quiescehq/quiesce/fsm"
 )
@@ -14,34 +15,37 @@ const (
 	patience     = 3600
 )
 
-// attempt is a rollout.
+// attempt is the step of a rollout.
 type attempt struct {
-	lastOld int      // the number of the last process that has started before it
-	undoes  *release // the bad release, if it is a rollback or a hotfix
-
-	hadNoRoom bool // the budget allowed no drain when it was cancelled
+	lastOld int // the number of the last process that has started before it
+	signals int // SIGTERMs to new processes
 }
 
 // play returns a world after its history.
-func play(seed uint64, level int) *world {
-	w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), state: fsm.New(), level: level, term: 1, now: 1}
+func play(seed uint64, against variant) *world {
+	w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), variant: against, state: fsm.New(), term: 1, now: 1}
 	w.setUp()
 
 	for i := range 1 + w.IntN(2) {
+		// One service may get a bad release, and the other then gets a good one with the same name.
+		culprit := w.IntN(len(w.fleets))
 		var bad *release
 		if !w.oneIn(4) {
-			bad = w.badRelease(fmt.Sprint("bad", i+1))
+			releases := w.goodReleases(fmt.Sprint("bad", i+1))
+			bad = w.fleets[culprit].badRelease(releases[0].name)
+			releases[culprit] = bad
 			for range 1 + w.IntN(3) {
-				w.deploy(bad, nil, w.oneIn(6))
+				w.deploy(releases, w.oneIn(6) || bad.slips)
 			}
 		}
 
-		good := &release{name: fmt.Sprint("good", i+1), does: pick(w, works, works, works, recycles), after: 30 + 40*w.size()}
+		releases := w.goodReleases(fmt.Sprint("good", i+1))
 		if w.oneIn(8) {
-			w.deploy(good, nil, true)
+			w.deploy(releases, true)
 			bad = nil
 		}
-		w.deploy(good, bad, false)
+		releases[culprit].undoes = bad
+		w.deploy(releases, false)
 	}
 	return w
 }
@@ -49,99 +53,247 @@ func play(seed uint64, level int) *world {
 func pick[T any](w *world, choices ...T) T { return choices[w.IntN(len(choices))] }
 
 func (w *world) setUp() {
-	size := 1 + w.IntN(pick(w, 4, 6, 6, instancesMax))
-	w.platform = platform{renames: w.oneIn(2), scales: w.oneIn(3), cutsOff: w.oneIn(6), restartDelay: pick(w, 2, 20)}
-	w.surges = w.renames && w.oneIn(3)
-
-	// The budget must allow an instance to stop.
-	for w.budget.Name == "" || w.required(size) >= size {
-		n, percent := uint32(1+w.IntN(size)), uint32(10+w.IntN(70))
-		w.budget = pick(w, fsm.PutService{MaxUnavailable: 1}, fsm.PutService{MaxUnavailable: n}, fsm.PutService{MinAvailable: n},
-			fsm.PutService{MaxUnavailablePercent: percent}, fsm.PutService{MinAvailablePercent: percent})
-		w.budget.Name = service
-	}
-	if w.oneIn(3) {
-		w.budget.Replicas = uint32(size)
-	}
-
 	w.rules = pick(w, fsm.RolloutRules{}, fsm.RolloutRules{Canary: 1}, fsm.RolloutRules{Canary: 2}, fsm.RolloutRules{CanaryPercent: 25})
-	w.rules.Intent, w.rules.Services, w.rules.Wave = fsm.RolloutRestart, []string{service}, pick[uint32](w, 0, 0, 1, 3)
+	w.rules.Intent, w.rules.Wave, w.rules.HaltAfter = fsm.RolloutRestart, pick[uint32](w, 0, 0, 1, 3), 1
 	if w.hasCanary() {
 		w.rules.ObserveMs, w.rules.PauseAfter = observe*1000, true
 	}
+	if w.oneIn(8) {
+		w.rules.HaltAfter = pick[uint32](w, 2, 3)
+	}
+	w.namesReleases = w.oneIn(4) && w.level == fsm.Level
 
 	w.apply(fsm.TermStart{Node: "n"})
-	w.apply(w.budget)
-	w.installed = &release{name: "first", does: pick(w, works, works, works, works, recycles, crashes, exits, dies, hangs), after: 150}
-	for range size {
-		w.addSlot()
-		w.sessions[len(w.sessions)-1].faultAt = settled + w.IntN(150)
+	w.addFleet("api")
+	if w.oneIn(8) {
+		w.addFleet("web")
 	}
 
-	w.history = nil
-	b, r := w.budget, w.rules
-	w.log("%d instances (%d declared); max-unavailable %d or %d%%, min-available %d or %d%%; canary %d or %d%%, wave %d; %+v", size, b.Replicas,
-		b.MaxUnavailable, b.MaxUnavailablePercent, b.MinAvailable, b.MinAvailablePercent, r.Canary, r.CanaryPercent, r.Wave, w.platform)
+	r := w.rules
+	w.history = slices.DeleteFunc(w.history, func(line string) bool { return strings.HasSuffix(line, " starts") })
+	w.log("canary %d or %d%%, wave %d, halt after %d, names releases: %t", r.Canary, r.CanaryPercent, r.Wave, r.HaltAfter, w.namesReleases)
 	w.pass(settled)
+}
+
+// addFleet starts a service that depends on the earlier ones.
+func (w *world) addFleet(name string) {
+	f := &fleet{world: w}
+	size := 1 + w.IntN(pick(w, 4, 6, 6, instancesMax))
+	f.platform = platform{renames: w.oneIn(2), scales: w.oneIn(3), cutsOff: w.oneIn(6), evicts: w.oneIn(6), restartDelay: pick(w, 2, 20)}
+	f.surges = f.renames && w.oneIn(3)
+
+	// The budget must allow an instance to stop.
+	for f.budget.Name == "" || f.required(size) >= size {
+		n, percent := uint32(1+w.IntN(size)), uint32(10+w.IntN(70))
+		f.budget = pick(w, fsm.PutService{MaxUnavailable: 1}, fsm.PutService{MaxUnavailable: n}, fsm.PutService{MinAvailable: n},
+			fsm.PutService{MaxUnavailablePercent: percent}, fsm.PutService{MinAvailablePercent: percent})
+		f.budget.Name = name
+	}
+	if w.oneIn(3) {
+		f.budget.Replicas = uint32(size)
+	}
+	if w.oneIn(12) {
+		size, f.budget = 2, fsm.PutService{Name: name}
+		f.standby, f.scales, f.cutsOff = true, false, false
+	}
+
+	f.budget.DependsOn = slices.Clone(w.rules.Services)
+	w.rules.Services, w.fleets = append(w.rules.Services, name), append(w.fleets, f)
+	f.declare()
+	f.installed = &release{name: "first", does: pick(w, works, works, works, works, recycles, crashes, exits, dies, hangs), after: 150}
+	for range size {
+		f.addSlot()
+		f.sessions[len(f.sessions)-1].faultAt = settled + w.IntN(150)
+	}
+
+	b := f.budget
+	w.log("%s: %d instances (%d declared); max-unavailable %d or %d%%, min-available %d or %d%%; %+v", name, size, b.Replicas,
+		b.MaxUnavailable, b.MaxUnavailablePercent, b.MinAvailable, b.MinAvailablePercent, f.platform)
 }
 
 func (w *world) hasCanary() bool { return w.rules.Canary+w.rules.CanaryPercent > 0 }
 
-// badRelease returns a release whose fault shows while a rollout watches it.
-func (w *world) badRelease(name string) *release {
-	faults, within := []string{crashes, exits, dies, hangs, freezes, neverReady, neverStarts}, minReady
-	if w.hasCanary() {
-		faults, within = append(faults, failsCheck, failsCheck), pick(w, minReady, minReady+observe)
+// goodReleases returns one for each service.
+func (w *world) goodReleases(name string) (releases []*release) {
+	for range w.fleets {
+		releases = append(releases, &release{name: name, does: pick(w, works, works, works, recycles), after: pick(w, 120, 600)})
 	}
-	return &release{name: name, does: pick(w, faults...), after: 1 + w.IntN(within-1)}
+	return releases
 }
 
-// deploy installs a release, and watches its rollout to the end.
-func (w *world) deploy(r, undoes *release, cancels bool) {
+// badRelease returns a release whose fault shows while a rollout watches it.
+func (f *fleet) badRelease(name string) *release {
+	faults, within := []string{crashes, exits, dies, hangs, freezes, neverReady, neverStarts, diesEarly}, minReady
+	switch {
+	case f.oneIn(3):
+		hosts := uint64(1)<<f.IntN(len(f.slots)) | uint64(1)<<f.IntN(len(f.slots))
+		return &release{name: name, does: pick(f.world, faults...), after: 1 + f.IntN(within-1), onlyOn: hosts}
+	case f.hasCanary() && f.oneIn(6):
+		return &release{name: name, does: failsCheck, slips: true}
+	case f.hasCanary():
+		faults, within = append(faults, failsCheck, failsCheck), pick(f.world, minReady, minReady+observe)
+	}
+	return &release{name: name, does: pick(f.world, faults...), after: 1 + f.IntN(within-1)}
+}
+
+func (f *fleet) isOutdated(p *process) bool {
+	if f.namesReleases {
+		return p.release != f.installed
+	}
+	return p.number <= f.attempt.lastOld
+}
+
+// deploy installs a release of each service, and watches their rollout to the end.
+func (w *world) deploy(releases []*release, cancels bool) {
 	if w.violated != "" {
 		return
 	}
 	w.pass(w.IntN(pick(w, 1, 15, 60)))
 
-	w.installed, w.attempt = r, &attempt{lastOld: w.started, undoes: undoes}
-	w.log("DEPLOY %s, which %s", r.name, r.does)
-	id := w.apply(fsm.NewRollout{Rules: w.rules, Start: true, AwaitLost: true, FollowReplacements: true, JudgeNew: true}).Rollout.ID
+	for i, f := range w.fleets {
+		f.installed = releases[i]
+		w.log("DEPLOY %s to %s, which %s (on the hosts %b)", f.installed.name, f.budget.Name, f.installed.does, f.installed.onlyOn)
+	}
+	p := w.watch(cancels)
 
-	// A check of the whole service can pass only while the canary may replace every bad instance.
-	checksAll := undoes != nil && slices.ContainsFunc(w.sessions, func(p *process) bool { return p.row.State.Live() && p.release != undoes }) && !undoes.wasCancelled
+	// A scale-down that nobody has declared looks like a release that does not start. The operator does what the rollout says.
+	for tries := 0; tries < 3 && w.violated == "" && !cancels && w.followsAdvice(p); tries++ {
+		w.forgetRollout()
+		p = w.watch(false)
+	}
 
-	cancelAt := w.now + patience
+	if !cancels || p.State != fsm.RolloutCancelled {
+		w.checkOutcome(p)
+	}
+	w.forgetRollout()
+}
+
+func (w *world) forgetRollout() {
+	w.rollout = 0
+	for _, f := range w.fleets {
+		f.attempt = nil
+	}
+}
+
+func (w *world) bad() *fleet {
+	if i := slices.IndexFunc(w.fleets, func(f *fleet) bool { return !f.installed.isGood() }); i >= 0 {
+		return w.fleets[i]
+	}
+	return nil
+}
+
+// followsAdvice declares the size of a service if a good release has not succeeded, and the rollout has asked for that with reason.
+func (w *world) followsAdvice(p fsm.Rollout) bool {
+	f := w.fleets[p.Step]
+	isAdvised := strings.Contains(fmt.Sprint(w.state.WhyRollout(p)), "quiesce service accept "+f.budget.Name)
+	if p.State == fsm.RolloutSucceeded || w.bad() != nil || !f.shrunk || !isAdvised {
+		return false
+	}
+
+	w.log("the operator declares the size of %s", f.budget.Name)
+	w.declared, f.shrunk, f.budget.Replicas = true, false, 1
+	f.declareSize()
+	for _, f := range w.fleets {
+		f.installed.undoes = nil // the instances that have the release already are now the youngest suspects
+	}
+	return true
+}
+
+// watch starts a rollout, and acts as its operator until it has ended.
+func (w *world) watch(cancels bool) fsm.Rollout {
+	command := fsm.RolloutOf(w.rules)
+	command.Start = true
+	if w.namesReleases {
+		command.Rules.Release = w.fleets[0].installed.name
+	}
+	checksAll := w.mayCheckAll()
+	id := w.apply(command).Rollout.ID
+
+	cancelAt, pauseAt, resumeAt := w.now+patience*len(w.fleets), -1, 0
 	if cancels {
 		cancelAt = w.now + w.IntN(60)
 	}
+	slips := w.bad() != nil && w.bad().installed.slips
+	if slips {
+		cancelAt += observe + 30 + w.IntN(60)
+	}
+	if w.oneIn(8) {
+		pauseAt = w.now + w.IntN(100)
+	}
+	undoes := w.oneIn(8) && w.bad() == nil && !slices.ContainsFunc(w.fleets, func(f *fleet) bool { return f.installed.undoes != nil })
 
 	p, _ := w.state.Rollout(id)
 	for ; p.EndedAt == 0 && w.violated == ""; p, _ = w.state.Rollout(id) {
-		isChecked := p.Stage == fsm.StageObserving || p.State == fsm.RolloutPaused
+		isChecked := p.State == fsm.RolloutRunning && p.Stage == fsm.StageObserving || p.PausedAfterCanary()
 		switch {
 		case w.now >= cancelAt:
-			w.attempt.hadNoRoom = w.state.Occupancy(service).Room == 0
-			w.apply(fsm.CancelRollout{ID: id, Reason: fmt.Sprint(w.state.WhyRollout(p).Children)})
-		case isChecked && w.checkFails(checksAll):
+			w.apply(fsm.CancelRollout{ID: id, Reason: waitingFor(w.state.WhyRollout(p))})
+		case isChecked && !slips && w.checkFails(p, checksAll):
 			w.apply(fsm.CancelRollout{ID: id, Failed: true, Reason: "the check failed"})
-		case p.State == fsm.RolloutPaused:
+		case w.now == pauseAt && p.State == fsm.RolloutRunning:
+			pauseAt, resumeAt = -1, w.now+w.IntN(200)
+			w.log("the operator pauses the rollout until %d s", resumeAt)
+			w.apply(fsm.PauseRollout{ID: id})
+		case p.State == fsm.RolloutPaused && w.now >= resumeAt:
 			w.apply(fsm.ResumeRollout{ID: id})
+		case undoes && w.fleets[p.Step].undoDrain():
+			undoes = false
 		default:
 			w.pass(1)
 		}
 	}
 
 	w.log("the rollout is %s: %s", p.State, p.Why)
-	r.wasCancelled = r.wasCancelled || p.State == fsm.RolloutCancelled
-	if !cancels || p.State != fsm.RolloutCancelled {
-		w.checkOutcome(p)
+	for _, f := range w.fleets {
+		f.installed.isReached = f.attempt != nil
 	}
-	w.attempt = nil
+	return p
 }
 
-func (w *world) checkFails(checksAll bool) bool {
-	return slices.ContainsFunc(w.sessions, func(p *process) bool {
-		serves := !p.ended && p.row.State != fsm.InstanceDraining
-		return serves && p.does == failsCheck && (checksAll || p.number > w.attempt.lastOld)
+// waitingFor returns the causes of a wait, with the advice first, because a reason is cut short.
+func waitingFor(why fsm.Why) (text string) {
+	for _, cause := range why.Children {
+		text += cause.Next + " " + waitingFor(cause) + cause.Text
+	}
+	return text
+}
+
+// undoDrain undoes a drain of the rollout, and reports whether there was one.
+func (f *fleet) undoDrain() bool {
+	for _, p := range f.sessions {
+		if p.row.Rollout == f.rollout && p.row.Undoable() && p.row.Served && p.does == works && !p.ended && f.oneIn(2) {
+			f.log("the operator undoes the drain of %s", p)
+			p.sparedBy = f.rollout
+			f.apply(fsm.UndoDrain{ID: p.id})
+			return true
+		}
+	}
+	return false
+}
+
+// mayCheckAll reports whether a check of the whole system can pass a rollback. For that, the bad release's rollout must have
+// reached its service, and an instance must have been running since before. Otherwise the canary keeps its size.
+func (w *world) mayCheckAll() bool {
+	return slices.ContainsFunc(w.fleets, func(f *fleet) bool {
+		isEarlier := func(p *process) bool {
+			return p.row.State.Live() && p.release != f.installed.undoes && p.does == works && p.row.Ticket == 0
+		}
+		return f.installed.undoes != nil && f.installed.undoes.isReached && slices.ContainsFunc(f.sessions, isEarlier)
 	})
+}
+
+// checkFails runs the operator's check, of the whole system or only of the new instances that are observed. Like the command line, it
+// includes the earlier services that had no canary of their own.
+func (w *world) checkFails(rollout fsm.Rollout, checksAll bool) bool {
+	for i, f := range w.fleets {
+		isObserved := i == rollout.Step || i < rollout.Step && rollout.Steps[i].Canary == 0
+		for _, p := range f.sessions {
+			serves := !p.ended && p.row.State != fsm.InstanceDraining
+			isChecked := checksAll || isObserved && !f.isOutdated(p)
+			if serves && p.does == failsCheck && isChecked {
+				return true
+			}
+		}
+	}
+	return false
 }

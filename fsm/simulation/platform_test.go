@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/quiescehq/quiesce/fsm"
 )
@@ -11,26 +12,32 @@ type platform struct {
 	surges       bool // it starts the replacement when a drain begins
 	scales       bool
 	cutsOff      bool // its network fails for some seconds
+	evicts       bool // it restarts instances with SIGTERM
+	standby      bool // of its two instances, only the holder of a lock is ready
 	restartDelay int  // at most
 }
 
 // slot is an instance as its platform sees it: one process after the other.
 type slot struct {
 	name    string
+	number  int
 	process *process
 	startAt int
 	removed bool
-	takenBy *release // the last release for which a rollout has stopped a healthy process here
+
+	takenBy   *release // the last release for which a rollout has stopped a healthy process here
+	recycled  *release // the last release that has served here and has then recycled itself
+	isEvicted bool     // it got SIGTERM, and no process has served here since
 }
 
-func (w *world) addSlot() {
-	s := &slot{name: fmt.Sprint("w", len(w.slots)+1)}
-	w.slots = append(w.slots, s)
-	w.start(s)
+func (f *fleet) addSlot() {
+	s := &slot{name: fmt.Sprint(f.budget.Name, len(f.slots)+1), number: len(f.slots)}
+	f.slots = append(f.slots, s)
+	f.start(s)
 }
 
-func (w *world) size() (n int) {
-	for _, s := range w.slots {
+func (f *fleet) size() (n int) {
+	for _, s := range f.slots {
 		if !s.removed {
 			n++
 		}
@@ -38,64 +45,121 @@ func (w *world) size() (n int) {
 	return n
 }
 
-func (w *world) supervise(s *slot) {
-	if s.process.ended && !s.removed && w.now >= s.startAt {
-		w.start(s)
+// wants returns how many processes should serve.
+func (f *fleet) wants() int {
+	if f.standby {
+		return 1
+	}
+	return f.size()
+}
+
+func (f *fleet) isAutoscaled() bool {
+	return f.budget.Replicas == 0 && f.budget.MinAvailable+f.budget.MinAvailablePercent > 0
+}
+
+func (f *fleet) supervise(s *slot) {
+	if s.process.ended && !s.removed && f.now >= s.startAt {
+		f.start(s)
 	}
 }
 
-// disturb now and then scales the service, or cuts an instance off.
-func (w *world) disturb() {
-	if w.now < settled || !w.oneIn(100) {
+// disturb now and then scales the service, restarts an instance, or cuts one off.
+func (f *fleet) disturb() {
+	if f.now < settled || !f.oneIn(100) {
 		return
 	}
 
-	s := w.slots[w.IntN(len(w.slots))]
+	s := f.slots[f.IntN(len(f.slots))]
 	p := s.process
-	listens := !s.removed && !p.ended && w.now > p.silentUntil
-	isOld := w.attempt != nil && p.number <= w.attempt.lastOld
+	listens := !s.removed && !p.ended && f.now > p.silentUntil
+	isOld := f.attempt != nil && f.isOutdated(p)
+
+	// Three SIGTERMs to a canary look like a liveness probe that keeps killing it.
+	listens = listens && (f.attempt == nil || f.attempt.signals < 2)
 	switch {
-	case w.cutsOff && listens && isOld && p.does == works && p.exitAt == 0:
-		w.log("%s is cut off", p)
-		p.silentUntil = w.now + 25
-	case !w.scales:
-	case w.oneIn(2) && w.size() < instancesMax:
-		w.log("the service is scaled up")
-		w.addSlot()
-		w.declareSize()
-	case listens && w.size()-1 > w.required(w.size()-1) && p.row.Ticket == 0:
-		w.scaleDown(s)
+	case f.cutsOff && listens && isOld && p.does == works && p.exitAt == 0:
+		f.log("%s is cut off", p)
+		p.silentUntil = f.now + 25
+	case f.evicts && listens && p.row.Ticket == 0 && p.row.State.Live() && f.oneIn(2):
+		f.log("the platform restarts %s with SIGTERM", p)
+		f.evictions++
+		s.isEvicted = true
+		f.signal(p, fsm.IntentRestart)
+	case !f.scales:
+	case f.oneIn(2) && f.size() < instancesMax:
+		f.log("%s is scaled up", f.budget.Name)
+		f.addSlot()
+		f.unproven++
+		f.declareSize()
+	case listens && f.size()-1 > f.required(f.size()-1) && p.row.Ticket == 0:
+		f.scaleDown(s)
 	}
 }
 
-// scaleDown follows the manual: only a service with a minimum or a declared size shrinks by a plain SIGTERM.
-func (w *world) scaleDown(s *slot) {
-	intent := fsm.IntentRemove
-	if (w.budget.MinAvailable > 0 || w.budget.Replicas > 0) && !w.oneIn(3) {
-		intent = fsm.IntentRestart
-	} else if !s.process.row.Counted && w.budget.Replicas == 0 {
-		return // the service would go on expecting it, until an operator accepts the lower number
+func (f *fleet) signal(p *process, intent string) {
+	if f.attempt != nil && !f.isOutdated(p) {
+		f.attempt.signals++
 	}
+	f.apply(fsm.DrainInstance{ID: p.id, Incarnation: p.row.Incarnation, Intent: intent, KillInMs: 25_000})
+}
 
-	w.log("%s is scaled away, with the intent %s", s.process, intent)
+// scaleDown uses a plain SIGTERM or the intent remove, under every kind of budget.
+func (f *fleet) scaleDown(s *slot) {
+	intent := pick(f.world, fsm.IntentRemove, fsm.IntentRestart, fsm.IntentRestart)
+	f.log("%s is scaled away, with the intent %s", s.process, intent)
 	s.removed = true
 	if s.takenBy != nil {
 		s.takenBy.spread--
 	}
-	w.apply(fsm.DrainInstance{ID: s.process.id, Incarnation: s.process.row.Incarnation, Intent: intent, KillInMs: 25_000})
-	w.declareSize()
+
+	// The service goes on expecting an instance that is removed before it was available.
+	isDeclared := f.budget.Replicas > 0 || s.process.row.Counted && intent == fsm.IntentRemove
+	f.shrunk = f.shrunk || !isDeclared
+	f.signal(s.process, intent)
+	f.declareSize()
 }
 
-func (w *world) declareSize() {
-	if w.budget.Replicas > 0 {
-		w.budget.Replicas = uint32(w.size())
-		w.apply(w.budget)
+func (f *fleet) declareSize() {
+	if f.budget.Replicas > 0 {
+		f.budget.Replicas = uint32(f.size())
+		f.declare()
 	}
 }
 
+func (f *fleet) declare() {
+	if f.ignoresBudget {
+		f.apply(fsm.PutService{Name: f.budget.Name, Replicas: f.budget.Replicas, DependsOn: f.budget.DependsOn, MaxUnavailablePercent: 100})
+		return
+	}
+	f.apply(f.budget)
+}
+
+// noteProof notices when the cluster has seen all instances available together.
+func (f *fleet) noteProof() {
+	isCutOff := func(p *process) bool { return f.now <= p.silentUntil }
+	if f.unproven > 0 && !slices.ContainsFunc(f.sessions, isCutOff) && f.state.Occupancy(f.budget.Name).Available >= f.size() && f.serving(nil) >= f.size() {
+		f.unproven = 0
+	}
+}
+
+// serving counts the slots in which a release serves, or any if it is nil. One that recycles itself there may be between two lives.
+func (f *fleet) serving(r *release) (n int) {
+	for _, s := range f.slots {
+		p := s.process
+		row, _ := f.state.Instance(p.id)
+		isWanted := r == nil || p.release == r
+		serves := !p.ended && !p.faulty && row.Served && row.Grant == 0 && isWanted
+		isExempt := r != nil && (s.recycled == r || p.sparedBy == f.rollout)
+		if !s.removed && (serves || isExempt) {
+			n++
+		}
+	}
+	return n
+}
+
 // required returns how many of some instances the budget keeps available.
-func (w *world) required(size int) int {
-	b := w.budget
+func (f *fleet) required(size int) int {
+	b := f.budget
 	if b.MinAvailable+b.MinAvailablePercent > 0 {
 		return int(b.MinAvailable) + (size*int(b.MinAvailablePercent)+99)/100
 	}

@@ -17,6 +17,7 @@ const (
 	freezes     = "freezes"
 	neverReady  = "never becomes ready"
 	neverStarts = "dies before it registers"
+	diesEarly   = "dies after it has registered, and before it is ready"
 	failsCheck  = "fails only the check"
 )
 
@@ -26,16 +27,28 @@ type release struct {
 	after  int // seconds from the start of its service
 	spread int // the healthy instances that rollouts have stopped for it
 
-	wasCancelled bool
+	onlyOn    uint64   // the slots on which it has its fault, as bits; 0: all
+	slips     bool     // its canary passes, and an operator cancels the rollout during the waves
+	isReached bool     // its last rollout has reached its service
+	undoes    *release // the bad release, if it is a rollback or a hotfix
 }
 
 func (r *release) isGood() bool { return r.does == works || r.does == recycles }
 
+func (r *release) doesOn(s *slot) string {
+	if r.onlyOn != 0 && r.onlyOn>>s.number&1 == 0 {
+		return works
+	}
+	return r.does
+}
+
 type process struct {
 	*release
+	does     string // what its release does on its host
 	id, name string
 	slot     *slot
-	number   int // in the order of the starts
+	number   int    // in the order of the starts
+	sparedBy uint64 // the rollout whose drain an operator has undone
 
 	readyAt, faultAt, exitAt, leaseEnd int
 	silentUntil                        int // it is frozen or cut off
@@ -45,106 +58,118 @@ type process struct {
 
 func (p *process) String() string { return p.name + "(" + p.release.name + ")" }
 
-func (w *world) start(s *slot) {
-	w.started++
-	p := &process{release: w.installed, slot: s, number: w.started, name: s.name, readyAt: w.now + 1 + w.IntN(4)}
-	if w.renames {
+func (f *fleet) start(s *slot) {
+	f.started++
+	p := &process{release: f.installed, slot: s, number: f.started, name: s.name, readyAt: f.now + 1 + f.IntN(4)}
+	p.does = f.installed.doesOn(s)
+	if f.renames {
 		p.name = fmt.Sprint(s.name, "-", p.number)
 	}
 	p.faultAt = p.readyAt + p.after
 	s.process = p
 	if p.does == neverStarts {
-		w.end(p)
+		f.end(p)
 		return
 	}
 
-	w.log("%s starts", p)
-	w.sessions = append(w.sessions, p)
-	w.register(p, "")
+	f.log("%s starts", p)
+	f.sessions = append(f.sessions, p)
+	f.register(p, "")
 }
 
-func (w *world) register(p *process, continues string) {
-	p.id, p.leaseEnd = fmt.Sprint(p.number, "@", w.now), w.now+leaseTTL
-	w.apply(fsm.RegisterInstance{ID: p.id, Session: p.id, Service: service, Name: p.name, TTLMs: leaseTTL * 1000, Platform: fsm.PlatformKubernetes,
-		KeepIfLost: true, ProvesLife: true, Continues: continues, KeepsStart: continues != ""})
+func (f *fleet) register(p *process, continues string) {
+	p.id, p.leaseEnd = fmt.Sprint(p.number, "@", f.now), f.now+leaseTTL
+	f.apply(fsm.RegisterInstance{ID: p.id, Session: p.id, Service: f.budget.Name, Name: p.name, TTLMs: leaseTTL * 1000, Platform: fsm.PlatformKubernetes,
+		KeepIfLost: true, ProvesLife: true, Continues: continues, KeepsStart: continues != "", MayScaleAway: true, Release: p.release.name})
 }
 
 // run plays one second of a process.
-func (w *world) run(p *process) {
-	if p.ended || w.now < p.silentUntil {
+func (f *fleet) run(p *process) {
+	if p.ended || f.now < p.silentUntil {
 		return
 	}
 	if p.faulty && p.does == freezes {
-		w.log("a watchdog kills %s", p)
-		w.end(p)
+		f.log("a watchdog kills %s", p)
+		f.end(p)
 		return
 	}
 	if !p.row.State.Live() {
-		w.log("%s is back", p)
-		w.register(p, p.id)
+		f.log("%s is back", p)
+		if p.slot.takenBy == f.installed && p.slot.process == p { // it has never heard of its drain
+			p.slot.takenBy = nil
+			f.installed.spread--
+		}
+		f.register(p, p.id)
 	}
 
 	switch {
 	case p.row.State == fsm.InstanceDraining:
-		w.drain(p)
-	case p.row.State == fsm.InstanceRegistered && w.now >= p.readyAt && p.does != neverReady:
-		w.apply(fsm.SetInstanceReady{ID: p.id, Incarnation: p.row.Incarnation})
-	case w.now >= p.faultAt && !p.faulty:
-		w.fault(p)
+		f.drain(p)
+	case p.does == diesEarly && f.now >= p.readyAt:
+		f.log("%s %s", p, p.does)
+		f.end(p)
+	case p.row.State == fsm.InstanceRegistered && f.standby && f.holder != nil && f.holder.row.State.Live():
+		p.readyAt, p.faultAt = max(p.readyAt, f.now+1), p.faultAt+max(0, f.now+1-p.readyAt)
+	case p.row.State == fsm.InstanceRegistered && f.now >= p.readyAt && p.does != neverReady:
+		f.holder, p.slot.isEvicted = p, false
+		f.apply(fsm.SetInstanceReady{ID: p.id, Incarnation: p.row.Incarnation})
+	case f.now >= p.faultAt && !p.faulty:
+		f.fault(p)
 	}
 
 	if !p.ended {
-		w.keepalive(p)
+		f.keepalive(p)
 	}
 }
 
-func (w *world) drain(p *process) {
+func (f *fleet) drain(p *process) {
 	switch {
 	case p.exitAt == 0:
-		p.exitAt = w.now + 1 + w.IntN(4)
-		w.apply(fsm.ReportPhase{ID: p.id, Incarnation: p.row.Incarnation, Phase: fsm.PointOfNoReturn, Seq: 1})
-		if w.surges && !p.slot.removed {
-			p.exitAt += w.IntN(20)
-			w.start(p.slot)
+		p.exitAt = f.now + 1 + f.IntN(4)
+		f.apply(fsm.ReportPhase{ID: p.id, Incarnation: p.row.Incarnation, Phase: fsm.PointOfNoReturn, Seq: 1})
+		if f.surges && !p.slot.removed {
+			p.exitAt += f.IntN(20)
+			f.start(p.slot)
 		}
-	case w.now >= p.exitAt:
-		w.log("%s has stopped", p)
-		w.leave(p, fsm.FinishInstance{})
+	case f.now >= p.exitAt:
+		f.log("%s has stopped", p)
+		f.leave(p, fsm.FinishInstance{})
 	}
 }
 
-func (w *world) fault(p *process) {
+func (f *fleet) fault(p *process) {
 	if p.does == works || p.does == neverReady || p.does == failsCheck {
 		return
 	}
 
-	w.log("%s %s", p, p.does)
+	f.log("%s %s", p, p.does)
 	p.faulty = true
 	switch p.does {
 	case recycles:
-		w.leave(p, fsm.FinishInstance{Intent: fsm.IntentRestart})
+		p.slot.recycled = p.release
+		f.leave(p, fsm.FinishInstance{Intent: fsm.IntentRestart})
 	case crashes:
-		w.leave(p, fsm.FinishInstance{Crash: "exit code 1"})
+		f.leave(p, fsm.FinishInstance{Crash: "exit code 1"})
 	case exits:
-		w.leave(p, fsm.FinishInstance{})
+		f.leave(p, fsm.FinishInstance{})
 	case dies:
-		w.end(p)
+		f.end(p)
 	case hangs:
-		w.apply(fsm.ReportHealth{ID: p.id, Incarnation: p.row.Incarnation, Failing: "timeout"})
+		f.apply(fsm.ReportHealth{ID: p.id, Incarnation: p.row.Incarnation, Failing: "timeout"})
 	case freezes:
-		p.silentUntil = w.now + 30
+		p.silentUntil = f.now + 30
 	}
 }
 
-func (w *world) leave(p *process, report fsm.FinishInstance) {
-	w.end(p)
+func (f *fleet) leave(p *process, report fsm.FinishInstance) {
+	f.end(p)
 	report.ID, report.Incarnation, report.Left = p.id, p.row.Incarnation, true
-	w.apply(report)
+	f.apply(report)
 }
 
-func (w *world) end(p *process) {
+func (f *fleet) end(p *process) {
 	p.ended = true
 	if p.slot.process == p {
-		p.slot.startAt = w.now + 1 + w.IntN(w.restartDelay)
+		p.slot.startAt = f.now + 1 + f.IntN(f.restartDelay)
 	}
 }

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"flag"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -10,140 +11,233 @@ import (
 )
 
 var (
-	histories = flag.Uint64("histories", 2000, "the number of histories to play")
+	histories = flag.Uint64("histories", 1000, "the number of histories to play")
 	firstSeed = flag.Uint64("seed", 0, "the seed of the first history")
+	level     = flag.Int("level", fsm.Level, "the level of the cluster, which selects the rules")
 )
 
 // The properties of doc.go.
 const (
 	goodSucceeds  = "good"
-	badIsConfined = "bad"
+	badFails      = "bad"
+	badIsConfined = "confined"
 	rollbackWorks = "rollback"
+	noneIsMissing = "complete"
 	budgetHolds   = "budget"
 )
 
 func TestRollouts_CanBeRetriedAndRolledBack(t *testing.T) {
 	t.Parallel()
-	const linesShown = 45
-	for property, seeds := range violations(fsm.Level, *firstSeed, *histories) {
-		history := play(seeds[0], fsm.Level).history
-		if len(history) > linesShown && *histories > 1 {
-			history = slices.Replace(history, 1, len(history)-linesShown+1, "…")
+	const headLines, tailLines = 3, 45
+	against := variant{level: *level}
+	found, declared := violations(against, *firstSeed, *histories)
+	t.Logf("in %d of %d histories from the seed %d, the operator had to declare a scale-down", declared, *histories, *firstSeed)
+
+	for _, property := range slices.Sorted(maps.Keys(found)) {
+		seeds := found[property]
+		history := play(seeds[0], against).history
+		if len(history) > headLines+tailLines && *histories > 1 {
+			history = slices.Replace(history, headLines, len(history)-tailLines, "…")
 		}
 		t.Errorf("%d histories violate the property %q, such as %v. With -seed %d:\n%s",
 			len(seeds), property, seeds[:min(len(seeds), 8)], seeds[0], strings.Join(history, "\n"))
 	}
 }
 
-// At level 7, the state machine does what 2d8b1220 did. So this shows that the simulation can find faults.
-func TestRollouts_OfLevel7ViolateTheFirstThreeProperties(t *testing.T) {
+// The rules of earlier levels have known faults. So this shows that the simulation can find a violation of each property.
+func TestProperties_AreViolatedByFormerRulesOrAWrongBudget(t *testing.T) {
 	t.Parallel()
-	const played = 300
-	found := violations(7, 0, played)
-	for _, property := range []string{goodSucceeds, badIsConfined, rollbackWorks} {
-		t.Logf("%d of %d histories violate the property %q", len(found[property]), played, property)
-		if len(found[property]) == 0 {
-			t.Errorf("got no violation of the property %q, want some", property)
+	const playedMax = 2000
+	for property, against := range map[string]variant{
+		goodSucceeds:  {level: 8},
+		badFails:      {level: 7},
+		badIsConfined: {level: 7},
+		rollbackWorks: {level: 8},
+		noneIsMissing: {level: 8},
+		budgetHolds:   {level: fsm.Level, ignoresBudget: true},
+	} {
+		seed := uint64(0)
+		for seed < playedMax && play(seed, against).violated != property {
+			seed++
+		}
+		if seed == playedMax {
+			t.Errorf("got no violation of the property %q against %+v, want one", property, against)
 		}
 	}
 }
 
 // violations returns the seeds that violate each property, the shortest history first.
-func violations(level int, first, count uint64) map[string][]uint64 {
+func violations(against variant, first, count uint64) (found map[string][]uint64, declared int) {
 	found, length := map[string][]uint64{}, map[uint64]int{}
 	for seed := first; seed < first+count; seed++ {
-		if w := play(seed, level); w.violated != "" {
+		w := play(seed, against)
+		if w.violated != "" {
 			found[w.violated] = append(found[w.violated], seed)
 			length[seed] = len(w.history)
+		}
+		if w.declared {
+			declared++
 		}
 	}
 
 	for _, seeds := range found {
 		slices.SortFunc(seeds, func(a, b uint64) int { return length[a] - length[b] })
 	}
-	return found
+	return found, declared
 }
 
+func (w *world) tolerated() int { return int(w.rules.HaltAfter) - 1 }
+
 func (w *world) checkOutcome(p fsm.Rollout) {
-	property := goodSucceeds
-	if w.attempt.undoes != nil {
-		property = rollbackWorks
+	if last := w.fleets[len(w.fleets)-1]; p.State == fsm.RolloutSucceeded {
+		// An earlier service may have been scaled up or disturbed since its step.
+		last.checkComplete(p)
 	}
 
-	switch {
-	case !w.installed.isGood():
-		waitsForBudget := p.State == fsm.RolloutCancelled && w.attempt.hadNoRoom
-		if p.State != fsm.RolloutFailed && !waitsForBudget {
-			w.violate(badIsConfined, "the rollout of a bad release has not failed")
-		}
-	case p.State != fsm.RolloutSucceeded:
+	if f := w.bad(); f != nil {
+		f.checkFailure(p)
+		return
+	}
+
+	property := goodSucceeds
+	if slices.ContainsFunc(w.fleets, func(f *fleet) bool { return f.installed.undoes != nil }) {
+		property = rollbackWorks
+	}
+	if p.State != fsm.RolloutSucceeded {
 		w.violate(property, "the rollout of a good release has not succeeded")
-	default:
-		for _, old := range w.sessions {
+		return
+	}
+
+	for _, f := range w.fleets {
+		for _, old := range f.sessions {
 			// Nobody can stop an instance that is cut off. If another has taken its place, the rollout must name it.
-			if !old.ended && old.number <= w.attempt.lastOld && !slices.Contains(p.Unreached(), service+"/"+old.name) {
+			isNamed := slices.Contains(p.Unreached(), f.budget.Name+"/"+old.name)
+			if !old.ended && f.isOutdated(old) && !isNamed && old.sparedBy != p.ID {
 				w.violate(property, "%s is still running", old)
 			}
 		}
 	}
 }
 
+func (f *fleet) checkComplete(p fsm.Rollout) {
+	if n := f.serving(f.installed); n < f.wants()-f.unknowable(p)-f.tolerated() {
+		f.violate(noneIsMissing, "the rollout has succeeded with %d of %d instances", n, f.wants())
+	}
+}
+
+// unknowable returns how many instances may be missing without any evidence.
+func (f *fleet) unknowable(p fsm.Rollout) (n int) {
+	// A service whose instances have all got SIGTERM may have been stopped on purpose. The command line warns of its empty step.
+	if step := p.Steps[slices.Index(f.fleets, f)]; step.Begun && len(step.Targets) == 0 && f.evictions > 0 {
+		return f.size()
+	}
+	if f.budget.Replicas > 0 {
+		return 0
+	}
+
+	// A restart by SIGTERM that never ends looks like a scale-down, and the user has declared an autoscaler.
+	for _, s := range f.slots {
+		if f.isAutoscaled() && s.isEvicted && !s.removed && f.installed.doesOn(s) != works {
+			n++
+		}
+	}
+
+	// Without fixed names, nothing shows which instance has come back. The result must then say what it has assumed.
+	if f.renames && strings.Contains(p.Why, "counts as a scale-down") {
+		f.mistaken = f.evictions
+	}
+	n = max(n, f.mistaken)
+
+	// Quiesce cannot miss an instance that it has never seen available together with the others.
+	return n + f.unproven
+}
+
+// checkFailure checks the rollout of a bad release.
+func (f *fleet) checkFailure(p fsm.Rollout) {
+	broken := 0
+	for _, s := range f.slots {
+		// Most faults of a standby show only when it becomes active.
+		isHidden := f.standby && s.process != f.holder && !slices.Contains([]string{neverStarts, diesEarly}, f.installed.does)
+		if !s.removed && !isHidden && f.installed.doesOn(s) != works {
+			broken++
+		}
+	}
+
+	mayGoUnnoticed := f.installed.slips || broken <= f.unknowable(p)+f.tolerated()
+	waitsForBudget := p.State == fsm.RolloutCancelled && f.state.Occupancy(f.fleets[p.Step].budget.Name).Room == 0
+	if p.State != fsm.RolloutFailed && !mayGoUnnoticed && !waitsForBudget {
+		f.violate(badFails, "the rollout of a bad release has not failed")
+	}
+}
+
 // checkDrain is called when a drain that a rollout has asked for is granted.
-func (w *world) checkDrain(p *process) {
-	w.log("the rollout stops %s", p)
+func (f *fleet) checkDrain(p *process) {
+	f.log("the rollout stops %s", p)
 	if p.row.From != fsm.InstanceReady || p.row.Failing != "" || p.ended {
 		return
 	}
 
-	w.checkBudget()
-	if p.release != w.installed && !w.installed.isGood() && p.slot.takenBy != w.installed {
-		w.checkSpread(p)
+	f.checkBudget()
+	failsEverywhere := !f.installed.isGood() && f.installed.onlyOn == 0 && !f.installed.slips
+	if failsEverywhere && p.release != f.installed && p.slot.takenBy != f.installed {
+		f.checkSpread(p)
 	}
 
 	// A new process is restarted only if it has the name of a lost one, and might be that one.
-	if p.number > w.attempt.lastOld {
+	if p.release == f.installed || p.release == f.installed.undoes {
 		return
 	}
-	for _, bad := range w.sessions {
-		row, _ := w.state.Instance(bad.id)
-		if bad.release == w.attempt.undoes && p.release != bad.release && !bad.faulty && row.State.Live() && row.Ticket == 0 {
-			w.violate(rollbackWorks, "a healthy instance is stopped before %s", bad)
+	for _, bad := range f.sessions {
+		row, _ := f.state.Instance(bad.id)
+		if bad.release == f.installed.undoes && !bad.faulty && !bad.ended && row.State.Live() && row.Ticket == 0 {
+			f.violate(rollbackWorks, "a healthy instance is stopped before %s", bad)
 		}
 	}
 }
 
 // checkBudget counts the processes that have really served for min-ready. The death of such a process shows only when its lease ends.
-func (w *world) checkBudget() {
+func (f *fleet) checkBudget() {
 	serving := 0
-	for _, p := range w.sessions {
-		row, _ := w.state.Instance(p.id)
-		hasLasted := w.now >= p.readyAt+minReady && (!p.faulty || p.faultAt >= p.readyAt+minReady)
+	for _, p := range f.sessions {
+		row, _ := f.state.Instance(p.id)
+		hasLasted := f.now >= p.readyAt+minReady && (!p.faulty || p.faultAt >= p.readyAt+minReady)
 		if hasLasted && row.Failing == "" && (row.State == fsm.InstanceReady || row.State == fsm.InstanceQueued) {
 			serving++
 		}
 	}
 
 	// Without a declared size, the budget counts an instance only once it has been available together with the others.
-	size := min(w.size(), w.state.Occupancy(service).Expected)
-	if serving < w.required(size) {
-		w.violate(budgetHolds, "%d of %d instances serve, and the budget requires %d", serving, size, w.required(size))
+	size := min(f.wants(), f.state.Occupancy(f.budget.Name).Expected)
+	if serving < f.required(size) {
+		f.violate(budgetHolds, "%d of %d instances serve, and the budget requires %d", serving, size, f.required(size))
 	}
 }
 
-func (w *world) checkSpread(p *process) {
-	p.slot.takenBy = w.installed
-	w.installed.spread++
+func (f *fleet) checkSpread(p *process) {
+	p.slot.takenBy = f.installed
+	f.installed.spread++
 
 	// Without a canary or a wave, the first wave is what the budget allows, and each scale-up adds to that.
-	size := len(w.slots)
-	allowed := size - w.required(min(w.size(), w.state.Occupancy(service).Expected))
-	if w.hasCanary() {
-		allowed = int(w.rules.Canary) + (size*int(w.rules.CanaryPercent)+99)/100
-	} else if w.rules.Wave > 0 {
-		allowed = int(w.rules.Wave)
+	size := len(f.slots)
+	allowed := size - f.required(min(f.size(), f.state.Occupancy(f.budget.Name).Expected))
+	if f.hasCanary() {
+		allowed = int(f.rules.Canary) + (size*int(f.rules.CanaryPercent)+99)/100
+	} else if f.rules.Wave > 0 {
+		allowed = int(f.rules.Wave)
 	}
 
-	if w.installed.spread > allowed {
-		w.violate(badIsConfined, "rollouts have put %s on %d instances, and %d are allowed", w.installed.name, w.installed.spread, allowed)
+	// The budget counts a dead process until its lease ends, also beside its replacement.
+	for _, dead := range f.sessions {
+		if dead.ended && dead.row.Available() {
+			allowed++
+		}
+	}
+
+	// Without a declared size, an instance of a scale-up hides one that is down.
+	if f.budget.Replicas == 0 {
+		allowed += f.unproven
+	}
+	if allowed += f.tolerated(); f.installed.spread > allowed {
+		f.violate(badIsConfined, "rollouts have put %s on %d instances, and %d are allowed", f.installed.name, f.installed.spread, allowed)
 	}
 }

@@ -56,6 +56,8 @@ var unusedBelow = [...][]string{
 		"An adopted cache forgets the former type of a key column, so it does not notice when a dropped one returns with another type.",
 		"If a table has a row that cannot be cached, the findings of its reconciliations do not end by themselves.",
 		"The differences that a cancelled or partial reconciliation has found are forgotten when the history is full.",
+		"A rollout can take an instance that keeps crashing for a scale-down, and succeed without it.",
+		"The cluster does not record the release that an instance reports.",
 	},
 }
 

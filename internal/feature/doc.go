@@ -31,6 +31,7 @@ const (
 	// Level8 adds rollouts that judge only new instances, and caches that recover from migrations and questions without a person.
 	Level8 = 8
 
-	// Level9 adds the declared types of an adopted cache's keys, and findings that outlast uncached rows and a full history.
+	// Level9 adds rollouts that count instances, the release that an instance reports, the declared types of an adopted cache's
+	// keys, and findings that outlast a full history.
 	Level9 = 9
 )

@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// This file is frozen. Only older logs, and clusters whose upgrade is not finished, reach it; services_restart.go has today's rules.
+// Any change makes replicas differ, which the scripts in testdata/legacy notice.
+//
 // When the instance of a target ends, its place is vacant until a new instance takes it. That is the one with the same name if
 // there is one. Otherwise any new instance will do, also one that has started earlier, because platforms may give a replacement
 // another name, and may start it first.
@@ -21,17 +24,6 @@ type place struct {
 
 // lossNoticedWithinMs is the usual time from the death of a process until its lease ends, with a change of leader in between.
 const lossNoticedWithinMs = 30_000
-
-const whyScaledAway = "it has stopped, and the service needs no replacement"
-
-// signalled reports whether the platform has stopped the instance, which may be a restart or a scale-down.
-func (v Instance) signalled() bool { return v.KillAt != 0 && v.Crash == "" }
-
-// removed reports whether the instance was asked to stop for good.
-func (v Instance) removed() bool { return v.Ticket != 0 && v.Intent == IntentRemove && v.Crash == "" }
-
-// finished reports whether the instance has ended by itself and on purpose, with the given intent.
-func (v Instance) finished(intent string) bool { return v.Ticket == 0 && v.Intent == intent }
 
 // lookAtPlaces updates the targets from the instances of the service.
 func (r *rolloutRun) lookAtPlaces() {
@@ -259,4 +251,32 @@ func (r *rolloutRun) fill(i int, v Instance) {
 		t.State = TargetWaiting
 	}
 	r.lookAtNew(i)
+}
+
+// canariesAlive reports whether each canary has shown a sign of life since the observation ended. It asks those that have not.
+func (r *rolloutRun) canariesAlive() bool {
+	if r.p.ObservedTo != r.p.ObserveTo {
+		r.p.ObservedTo, r.changed = r.p.ObserveTo, true
+	}
+
+	alive := true
+	for i, t := range r.step.Targets[:r.step.Canary] {
+		at := &r.step.Places[i]
+		if t.State != TargetDone || t.Successor == "" || at.SeenAt >= r.p.ObserveTo {
+			continue
+		}
+
+		// The place remembers the sign, because many canaries that recycle themselves are rarely all up at once.
+		v, _ := r.s.instances.get(t.Successor)
+		if v.Available() && (v.SeenAt >= r.p.ObserveTo || !v.ProvesLife) {
+			at.SeenAt, r.changed = r.s.counters.Now, true
+			continue
+		}
+
+		alive = false
+		if v.Available() {
+			r.s.askSignOfLife(v)
+		}
+	}
+	return alive
 }

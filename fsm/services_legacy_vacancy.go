@@ -1,5 +1,8 @@
 package fsm
 
+// This file is frozen. Only older logs, and clusters whose upgrade is not finished, reach it; services_restart.go has today's rules.
+// Any change makes replicas differ, which the scripts in testdata/legacy notice.
+//
 // A place that stays vacant for too long fails its target, unless the service was scaled down.
 
 // judgeVacancy ends the wait of a vacant place if its time is over, and otherwise makes the rollout look again at that time.
@@ -90,8 +93,8 @@ func (r *rolloutRun) skip(i int) {
 	}
 }
 
-// rolloutSawAccept skips the vacant places of a service, because an operator has accepted its present number of instances.
-func (s *services) rolloutSawAccept(service string) {
+// legacySawAccept skips the vacant places of a service, because an operator has accepted its present number of instances.
+func (s *services) legacySawAccept(service string) {
 	s.forgetSuspectPlaces(service, RolloutTargetsMax)
 
 	p, _ := s.rollouts.get(s.working[service])

@@ -1,0 +1,77 @@
+package fsm
+
+import "slices"
+
+// An autoscaler removes an instance with SIGTERM, which looks exactly like a restart on a host where the release never registers.
+// Only the user can say which to assume: a service with a minimum and without a declared size has declared an autoscaler. Its record
+// keeps the SIGTERMs that no instance has made up for, and a restart lowers the expected number by them.
+
+func (v Service) isAutoscaled() bool {
+	return v.Replicas == 0 && (v.MinAvailable > 0 || v.MinAvailablePercent > 0)
+}
+
+// signal is the end of an instance by SIGTERM.
+type signal struct {
+	_    struct{} `cbor:",toarray"`
+	Name string
+	At   uint64 // cluster time
+}
+
+// recordSignal is called when an instance has ended.
+func (s *services) recordSignal(v Instance) {
+	service, _ := s.services.get(v.Service)
+	p, _ := s.rollouts.get(s.working[v.Service])
+	mayBeScaleDown := service.isAutoscaled() && v.signalled() && !v.removed() && v.Served
+	if isLevelInUse := v.MayScaleAway || p.Counts; !mayBeScaleDown || !isLevelInUse {
+		return
+	}
+
+	s.record(v.Service, func(r *Record) {
+		r.Signals = append(slices.Clone(r.Signals[max(0, len(r.Signals)-RolloutTargetsMax+1):]), signal{Name: v.Name, At: s.counters.Now})
+	})
+	s.forgetReplacedSignals(v.Service)
+}
+
+// forgetReplacedSignals forgets the latest SIGTERMs if the service has more of them than it lacks instances.
+func (s *services) forgetReplacedSignals(service string) {
+	record, _ := s.records.get(service)
+	if lacking := max(0, record.highest()-s.occupied[service].available); lacking < len(record.Signals) {
+		s.record(service, func(r *Record) { r.Signals = slices.Clone(r.Signals[:lacking]) })
+	}
+}
+
+// forgetSignalOf is called when an instance registers. If its name has got a SIGTERM, that was a restart.
+func (s *services) forgetSignalOf(v Instance) {
+	record, _ := s.records.get(v.Service)
+	isNamesake := func(x signal) bool { return x.Name == v.Name }
+	if slices.ContainsFunc(record.Signals, isNamesake) {
+		s.record(v.Service, func(r *Record) { r.Signals = slices.DeleteFunc(slices.Clone(r.Signals), isNamesake) })
+	}
+}
+
+// acceptEarlierSignals is acceptSignals for a step that begins. It takes the SIGTERMs whose replacement is awaited no longer.
+func (s *services) acceptEarlierSignals(service Service) int {
+	record, _ := s.records.get(service.Name)
+	overdue := 0
+	for _, x := range record.Signals {
+		if x.At+service.RestartWaitMs <= s.counters.Now {
+			overdue++
+		}
+	}
+	return s.acceptSignals(service, min(overdue, record.highest()-s.members.count(service.Name)))
+}
+
+// acceptSignals takes up to n of the oldest SIGTERMs for scale-downs, and returns how many. No autoscaler goes below the minimum.
+func (s *services) acceptSignals(service Service, n int) int {
+	record, _ := s.records.get(service.Name)
+	n = min(n, len(record.Signals), record.highest()-max(1, int(service.MinAvailable)))
+	if n <= 0 || !service.isAutoscaled() {
+		return 0
+	}
+
+	s.record(service.Name, func(r *Record) { r.Signals = slices.Clone(r.Signals[n:]) })
+	for range n {
+		s.lowerHighs(service.Name, 0)
+	}
+	return n
+}

@@ -1,0 +1,258 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+)
+
+// The functions of this file record an event in the progress of a restart. Their callers then reconsider the service.
+
+// exitsMax is how often a new instance may exit without a known reason. Older clients report a crash as a plain exit.
+const exitsMax = 3
+
+// restartOf returns a run of the restart that is working on a service, if there is one.
+func (s *services) restartOf(service string) (r restartRun, ok bool) {
+	p, _ := s.rollouts.get(s.working[service])
+	if !p.Counts || p.Steps[p.Step].Service != service || !p.Steps[p.Step].Begun {
+		return r, false
+	}
+	return s.openRestart(p), true
+}
+
+// restartSawStart is called when an instance has registered. It returns the instance afterwards.
+func (s *services) restartSawStart(v Instance) Instance {
+	r, ok := s.restartOf(v.Service)
+	if !ok {
+		return v
+	}
+
+	if i := slices.IndexFunc(r.Lost, func(lost lostInstance) bool { return lost.Name == v.Name }); i >= 0 {
+		// Older clients do not say which incarnation they continue. So unless its start has ended the lost instance, this may be
+		// the same process.
+		lost, _ := s.instances.get(r.Lost[i].ID)
+		if v.FirstIncarnation == 0 && lost.EndedAt != s.counters.Now {
+			v.FirstIncarnation = max(1, lost.started())
+			v = s.putInstance(v)
+		}
+		r.Lost = slices.Delete(r.Lost, i, i+1)
+	}
+
+	switch {
+	case !r.p.isOutdated(r.step, v):
+	case v.started() > r.step.Since:
+		r.fail(v, v.Service+"/"+v.Name+" has started with "+sayRelease(v.Release)+" instead of "+sayRelease(r.p.Rules.Release))
+	default:
+		r.listReturned(v)
+	}
+
+	r.store()
+	return s.reconsidered(v)
+}
+
+// restartSawFailure is called when an instance has crashed, or was lost or forced. That also counts for a service whose step is
+// over, because the later services may depend on it.
+func (s *services) restartSawFailure(p Rollout, v Instance) {
+	at := slices.IndexFunc(p.Steps, func(step RolloutStep) bool { return step.Service == v.Service })
+	if !p.Steps[at].Begun || p.isOutdated(&p.Steps[at], v) {
+		return
+	}
+
+	// A process that was never ready and has reported nothing may have been a job under the service's name. If it was a replacement
+	// after all, the service goes on missing an instance, and that fails the rollout.
+	if mayBeJob := !v.Served && v.Crash == "" && !s.awaitsName(v.Service, v.Name); mayBeJob {
+		return
+	}
+
+	r := s.openRestart(p)
+	r.fail(v, v.describeFailure())
+	r.store()
+	if at != p.Step {
+		s.reconsider(r.step.Service)
+	}
+}
+
+// awaitsName reports whether the replacement of an ended instance with a name is awaited.
+func (s *services) awaitsName(service, name string) bool {
+	return slices.ContainsFunc(s.held.all(service), func(p pair) bool {
+		ended, _ := s.instances.get(p.name)
+		return ended.Name == name
+	})
+}
+
+// restartSawFailing is called when an instance that was ready begins to fail its ready check.
+func (s *services) restartSawFailing(v Instance) {
+	if r, ok := s.restartOf(v.Service); ok && !r.p.isOutdated(r.step, v) {
+		r.fail(v, v.Service+"/"+v.Name+" fails its ready check: "+v.Failing)
+		r.store()
+	}
+}
+
+// fail counts a failure, but only one for each instance.
+func (r restartRun) fail(v Instance, why string) {
+	if slices.Contains(r.Failed, v.Incarnation) {
+		return
+	}
+
+	r.Failed = append(r.Failed, v.Incarnation)
+	r.Failures++
+	r.p.Failure, r.Shortage = clipError(why), ""
+	r.showFailure(v)
+}
+
+// restartSawEnd is called when an instance has ended.
+func (s *services) restartSawEnd(v Instance) {
+	r, ok := s.restartOf(v.Service)
+	if !ok {
+		return
+	}
+
+	if r.p.isOutdated(r.step, v) {
+		r.noteOutdatedEnd(v)
+	} else {
+		r.noteNewEnd(v)
+	}
+	r.store()
+}
+
+func (r restartRun) noteOutdatedEnd(v Instance) {
+	if v.lostInService() {
+		r.noteLost(v)
+	}
+	if v.Rollout != r.p.ID {
+		return
+	}
+
+	// A process that never took part in its drain was probably dead already, and its replacement is counted by itself.
+	if v.State == InstanceLost && v.Phase == "" {
+		r.Owed = max(0, r.Owed-1)
+	}
+
+	// A standby has run beside a complete service for longer than a lease, without becoming ready. Its drain shows that it was alive.
+	hasWaited := v.Incarnation < r.step.Since && v.GrantedAt >= v.History[0].At+standbyAfterMs
+	if r.CompleteAt > 0 && !v.Served && hasWaited && v.State == InstanceLeft && v.Crash == "" {
+		r.Standbys++
+		r.s.record(v.Service, func(record *Record) {
+			grown := max(0, record.highest()-r.CompleteAt) // so many serve now, and were no standbys
+			record.Standbys = max(record.Standbys, r.Standbys-grown)
+		})
+	}
+}
+
+// standbyAfterMs is the default lease. Until that has passed, the instance may be the replacement of a dead process that still counts.
+const standbyAfterMs = 10_000
+
+func (r restartRun) noteLost(v Instance) {
+	if len(r.Lost) < RolloutTargetsMax {
+		r.Lost = append(r.Lost, lostInstance{ID: v.ID, Name: v.Name})
+	}
+}
+
+func (r restartRun) takeBackStop() {
+	r.Stopped, r.Owed, r.InBatch = max(0, r.Stopped-1), max(0, r.Owed-1), max(0, r.InBatch-1)
+}
+
+func (r restartRun) noteNewEnd(v Instance) {
+	switch {
+	case v.finished(IntentRemove): // it was a job
+		return
+	case v.finished(IntentRestart) && v.Counted:
+		r.noteRecycled(v)
+		return
+	case !v.Served:
+		if !v.removed() && !v.signalled() {
+			r.EndedEarly = v.Name
+		}
+		return
+	}
+
+	// This instance may be the one that has followed a recycled worker, and nothing says which.
+	r.Recycled = nil
+
+	isObserved := r.p.Stage == StageObserving && v.started() <= r.LastCanary
+	if isObserved {
+		r.observeAnew()
+	}
+
+	wasAskedToStop := v.removed() || v.Ticket != 0 && !v.signalled()
+	isPlainExit := v.State == InstanceLeft && v.Crash == "" && !wasAskedToStop
+	if isJudged := r.p.Stage == StageCanary || !v.Counted; !isPlainExit || !isJudged {
+		return
+	}
+	if r.Exits++; r.Exits >= exitsMax*max(1, r.CanarySize) {
+		r.fail(v, fmt.Sprintf("%s/%s does not stay up, and has exited %d times", v.Service, v.Name, r.Exits))
+		r.Exits = 0
+	}
+}
+
+func (r restartRun) noteRecycled(v Instance) {
+	service, _ := r.s.services.get(v.Service)
+	ended := life{Name: v.Name, Started: v.started(), Ended: r.s.counters.Token, CountsUntil: v.EndedAt + service.RestartWaitMs + service.MinReadyMs}
+	if i := slices.IndexFunc(r.Recycled, func(l life) bool { return l.Name == v.Name }); i >= 0 {
+		ended.Started = r.Recycled[i].Started
+		r.Recycled = slices.Delete(r.Recycled, i, i+1)
+	}
+
+	r.Recycled = append(r.Recycled[max(0, len(r.Recycled)-RolloutTargetsMax+1):], ended)
+}
+
+// restartSawUndo is called before somebody undoes a drain. If the restart has asked for it, it leaves that instance alone.
+func (s *services) restartSawUndo(v Instance) {
+	if r, ok := s.restartOf(v.Service); ok && v.Rollout == r.p.ID && len(r.Spared) < RolloutTargetsMax {
+		r.Spared = append(r.Spared, v.started())
+		r.takeBackStop()
+		r.showState(v, TargetUndone)
+		r.store()
+	}
+}
+
+// restartSawAccept is called when an operator has accepted the present number of instances, which may be none.
+func (s *services) restartSawAccept(service string) {
+	if r, ok := s.restartOf(service); ok {
+		r.Surplus, r.IsIdle = 0, s.members.count(service) == 0
+		r.store()
+	}
+}
+
+// withdrawRestart is withdraw for a rollout with Counts.
+func (s *services) withdrawRestart(p Rollout, all bool) Rollout {
+	if !p.Steps[p.Step].Begun {
+		return p
+	}
+
+	r := s.openRestart(p)
+	for _, v := range s.askedBy(p) {
+		if v.Undoable() && (all || v.State == InstanceQueued) {
+			s.undo(v)
+			r.takeBackStop()
+			r.showState(v, TargetPending)
+		}
+	}
+	return *r.p
+}
+
+// askedBy returns the live instances of the current step that a rollout has asked to stop.
+func (s *services) askedBy(p Rollout) (asked []Instance) {
+	s.Members(p.Steps[p.Step].Service, func(v Instance) bool {
+		if v.Rollout == p.ID {
+			asked = append(asked, v)
+		}
+		return true
+	})
+	return asked
+}
+
+// store saves the rollout if the run has changed it.
+func (r restartRun) store() {
+	if was, _ := r.s.rollouts.get(r.p.ID); !r.p.sameProgress(was) {
+		r.s.putRollout(*r.p)
+	}
+}
+
+// signalled reports whether the platform has stopped the instance, which may be a restart or a scale-down.
+func (v Instance) signalled() bool { return v.KillAt != 0 && v.Crash == "" }
+
+// removed reports whether the instance was asked to stop for good.
+func (v Instance) removed() bool { return v.Ticket != 0 && v.Intent == IntentRemove && v.Crash == "" }
+
+// finished reports whether the instance has ended by itself and on purpose, with the given intent.
+func (v Instance) finished(intent string) bool { return v.Ticket == 0 && v.Intent == intent }
