@@ -20,9 +20,8 @@ type signal struct {
 // recordSignal is called when an instance has ended.
 func (s *services) recordSignal(v Instance) {
 	service, _ := s.services.get(v.Service)
-	p, _ := s.rollouts.get(s.working[v.Service])
-	mayBeScaleDown := service.isAutoscaled() && v.signalled() && !v.removed() && v.Served
-	if isLevelInUse := v.MayScaleAway || p.Counts; !mayBeScaleDown || !isLevelInUse {
+	mayBeScaleDown := v.MayScaleAway && v.signalled() && !v.removed() && v.Served
+	if !mayBeScaleDown || !service.isAutoscaled() {
 		return
 	}
 

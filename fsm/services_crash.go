@@ -8,9 +8,14 @@ import (
 // An instance has crashed if it ends although nobody has asked it to stop. Only its own process can tell that from a deliberate
 // exit, so it reports the cause with its drain or with its exit. A process that dies without a report is lost instead.
 
-func (c DrainInstance) level() int { return levelIf(c.Crash != "", feature.Level7) }
+func (c DrainInstance) level() int {
+	return max(levelIf(c.Crash != "", feature.Level7), levelIf(c.MayScaleAway, feature.Level9))
+}
 
 func (c DrainInstance) reduced(level int) Command {
+	if level < feature.Level9 {
+		c.MayScaleAway = false
+	}
 	if level < feature.Level7 {
 		c.Crash = ""
 	}

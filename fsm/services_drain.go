@@ -22,6 +22,8 @@ type DrainInstance struct {
 
 	Crash string `cbor:"7,keyasint,omitempty" json:",omitempty"` // see Instance
 
+	MayScaleAway bool `cbor:"8,keyasint,omitempty" json:",omitempty"` // only with KillInMs; see Instance
+
 	rollout uint64 // the rollout that asks; never in the log
 }
 
@@ -39,6 +41,7 @@ func (c DrainInstance) apply(s *services) Result {
 		s.auditInstance("instances.drain", v, c.WallMs, c.Reason)
 	}
 	v = s.recordCrash(v, c.Crash)
+	v.MayScaleAway = v.MayScaleAway || c.MayScaleAway
 	return s.instanceResult(s.askDrain(v, c))
 }
 

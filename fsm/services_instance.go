@@ -148,8 +148,7 @@ type RegisterInstance struct {
 	ProvesLife bool   `cbor:"14,keyasint,omitempty" json:",omitempty"` // see Instance
 	KeepsStart bool   `cbor:"15,keyasint,omitempty" json:",omitempty"` // with Continues: set Instance.FirstIncarnation
 
-	MayScaleAway bool   `cbor:"16,keyasint,omitempty" json:",omitempty"` // see Instance
-	Release      string `cbor:"17,keyasint,omitempty" json:",omitempty"` // see Instance
+	Release string `cbor:"16,keyasint,omitempty" json:",omitempty"` // see Instance
 }
 
 func (RegisterInstance) kind() Kind { return kindRegisterInstance }
@@ -179,7 +178,7 @@ func (c RegisterInstance) apply(s *services) Result {
 	s.openSession(c.Session, c.Name, c.TTLMs, c.ID)
 	v := Instance{ID: c.ID, Service: c.Service, Name: c.Name, Incarnation: s.nextToken(), Session: c.Session, Address: c.Address,
 		GraceMs: c.GraceMs, Phases: c.Phases, Platform: c.Platform, Labels: c.Labels, Creator: s.creator(), NoUndoFrom: c.NoUndoFrom, KeepIfLost: c.KeepIfLost}
-	v.ProvesLife, v.MayScaleAway, v.Release = c.ProvesLife, c.MayScaleAway, c.Release
+	v.ProvesLife, v.Release = c.ProvesLife, c.Release
 	if c.KeepsStart {
 		lost, _ := s.instances.get(c.Continues)
 		v.FirstIncarnation = max(1, lost.started()) // a forgotten instance counts as older than every rollout

@@ -25,12 +25,12 @@ const (
 
 func (c RegisterInstance) level() int {
 	return max(levelIf(c.Continues != "" || c.NoUndoFrom != "" || c.KeepIfLost, feature.Level3), levelIf(c.ProvesLife || c.KeepsStart, feature.Level8),
-		levelIf(c.MayScaleAway || c.Release != "", feature.Level9))
+		levelIf(c.Release != "", feature.Level9))
 }
 
 func (c RegisterInstance) reduced(level int) Command {
 	if level < feature.Level9 {
-		c.MayScaleAway, c.Release = false, ""
+		c.Release = ""
 	}
 	if level < feature.Level8 {
 		c.ProvesLife, c.KeepsStart = false, false

@@ -97,6 +97,7 @@ func (r restartRun) isThrough(c census) bool {
 func (r restartRun) begin() {
 	r.step.Begun, r.step.Since = true, r.s.nextToken()
 	service, _ := r.s.services.get(r.step.Service)
+	r.Declared = int(service.Replicas)
 	r.ScaledAway = r.s.acceptEarlierSignals(service)
 
 	for _, v := range r.s.mayStillRun(service.Name) {
@@ -106,14 +107,17 @@ func (r restartRun) begin() {
 	}
 	r.IsIdle = r.s.isIdle(service)
 
-	plan := r.s.planStep(*r.p, r.p.Step)
+	plan := r.s.planStep(r.p.Rules, service.Name)
 	r.CanarySize, r.SuspectsJoin = plan.canarySize, plan.suspectsJoin
 	r.step.Canary, r.step.Wave = plan.canary, plan.wave
 	r.p.Stage = StageWaves
 	if plan.canary > 0 && !r.IsIdle {
 		r.p.Stage = StageCanary
 	}
-	r.listTargets(r.takeCensus())
+
+	c := r.takeCensus()
+	r.Due = c.proven
+	r.listTargets(c)
 }
 
 // stepPlan has the sizes with which a step begins.
@@ -125,24 +129,7 @@ type stepPlan struct {
 }
 
 // planStep sizes the canary and the wave of a step that would begin now.
-func (s *services) planStep(p Rollout, i int) stepPlan {
-	plan := s.planAlone(p.Rules, p.Steps[i].Service)
-	if !plan.wasPassed {
-		return plan
-	}
-
-	// If that rollout has left suspects in a later service, a check of the whole system cannot pass yet. So this service goes in waves
-	// of its canary's size, and is observed together with the later one's canary.
-	for _, later := range p.Steps[i+1:] {
-		if s.planAlone(p.Rules, later.Service).suspectsJoin {
-			return stepPlan{wave: cmp.Or(plan.wave, plan.canarySize)}
-		}
-	}
-	return plan
-}
-
-// planAlone is planStep without regard to other services.
-func (s *services) planAlone(rules RolloutRules, name string) (plan stepPlan) {
+func (s *services) planStep(rules RolloutRules, name string) (plan stepPlan) {
 	// The record does not count dead processes whose lease still lasts.
 	service, _ := s.services.get(name)
 	record, _ := s.records.get(name)
@@ -169,6 +156,16 @@ func (s *services) planAlone(rules RolloutRules, name string) (plan stepPlan) {
 		plan.canary = max(plan.canarySize, min(suspects, size))
 	}
 	return plan
+}
+
+// firstWithSuspects returns the first service of some steps whose canary would have suspects, or "".
+func (s *services) firstWithSuspects(rules RolloutRules, steps []RolloutStep) string {
+	for _, step := range steps {
+		if s.planStep(rules, step.Service).suspectsJoin {
+			return step.Service
+		}
+	}
+	return ""
 }
 
 // advanceStage begins the observation when the canary is available, and the waves when it has lasted.
@@ -254,6 +251,9 @@ func (r restartRun) stopOutdated(c census) (asked bool) {
 		r.s.grantQueued(c.Name)
 		r.Stopped, r.Owed, r.InBatch = r.Stopped+1, r.Owed+1, r.InBatch+1
 		r.BatchHasSuspects = r.BatchHasSuspects || m.isSuspect
+		if m.hasServed {
+			r.Due++
+		}
 		c.kept -= countOf(v).available
 		asked = true
 	}
@@ -326,16 +326,16 @@ func (r restartRun) isOverdue(c census) bool {
 
 // stopWaiting decides what it means that instances have not come.
 func (r restartRun) stopWaiting(c census) {
-	// The service does not want instances beyond its declared size, so their absence is no failure.
-	c.surplus, r.Surplus = 0, 0
-	r.Owed, r.DueAt, r.LeastWork = min(r.Owed, c.stopping), 0, 0
 	missing := c.missing()
+	r.Owed, r.DueAt, r.LeastWork = min(r.Owed, c.stopping), 0, 0
+	r.Due = min(r.Due, c.proven+c.coming+c.stopping)
 
 	// An instance that starts and does not become ready shows that the platform has not scaled the service down.
-	if isStarting := len(c.starting) > 0 || r.EndedEarly != ""; !isStarting {
-		scaledAway := r.s.acceptSignals(c.Service, missing)
+	if isUnready := len(c.starting) > 0 || c.failing > 0 || r.EndedEarly != ""; !isUnready {
+		c = r.giveUpSpares(c)
+		scaledAway := r.s.acceptSignals(c.Service, c.missing())
 		r.ScaledAway += scaledAway
-		missing -= scaledAway
+		missing = c.missing() - scaledAway
 	}
 	if missing <= 0 {
 		return
@@ -350,12 +350,24 @@ func (r restartRun) stopWaiting(c census) {
 	}
 
 	// The step goes on without them if it may. An instance that has crashed and stays down is one failure, not two.
-	r.Excused += missing
-	if c.RestartWaitMs > 0 && r.Excused > r.Failures {
-		r.Failures = r.Excused
-		r.p.Failure, r.Shortage = r.sayNotReady(c), c.sayShortage()
+	explained := min(missing, len(r.Unrecovered))
+	r.Excused, r.Unrecovered = r.Excused+missing, r.Unrecovered[explained:]
+	if c.RestartWaitMs > 0 && missing > explained {
+		r.Failures += missing - explained
+		r.p.Failure, r.Shortage = r.sayNotReady(c), c.sayShortage(r.s.expected(c.Service))
 		r.showMissing(missing, cmp.Or(r.p.Failure, "no replacement has started in time"))
 	}
+}
+
+// giveUpSpares ends the wait for instances that the service does not want: those beyond its declared size, and those that were never
+// ready and may have been jobs. The standby of a single instance stays wanted, because stopping that one would leave nothing.
+func (r restartRun) giveUpSpares(c census) census {
+	c.surplus = 0
+	if c.wanted > 1 && c.standbys > c.standing {
+		c.standbys, r.Standbys = c.standing, min(r.Standbys, c.standing)
+		r.s.record(c.Name, func(record *Record) { record.Standbys = c.standbys })
+	}
+	return c
 }
 
 // setAlarm makes the rollout look again at the next time at which something changes without a command.

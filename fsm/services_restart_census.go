@@ -12,6 +12,8 @@ type progress struct {
 	Spared   []uint64       `cbor:"31,keyasint,omitempty" json:",omitempty"` // starts of the processes whose drain was undone
 	Lost     []lostInstance `cbor:"32,keyasint,omitempty" json:",omitempty"` // outdated instances that may still be running
 	Recycled []life         `cbor:"33,keyasint,omitempty" json:",omitempty"` // new instances that have ended as planned, in that order
+
+	Unrecovered []string `cbor:"34,keyasint,omitempty" json:",omitempty"` // names of the failed instances that the service still lacks
 }
 
 // tallies is the part of a progress that can be compared with ==.
@@ -28,9 +30,13 @@ type tallies struct {
 	InBatch          int    `cbor:"7,keyasint,omitempty"`  // drains of the present batch
 	BatchHasSuspects bool   `cbor:"8,keyasint,omitempty"`  // one of them was that of a suspect
 	Proven           int    `cbor:"9,keyasint,omitempty"`  // census.proven at the last count
-	Surplus          int    `cbor:"10,keyasint,omitempty"` // instances that were available beyond the declared size
 	Standbys         int    `cbor:"11,keyasint,omitempty"` // that the step has stopped
 	LastCanary       uint64 `cbor:"12,keyasint,omitempty"` // the last token before the observation; later instances are not observed
+
+	// A platform may run more instances than were declared, and an operator may remove some without lowering the declared size.
+	Due      int `cbor:"10,keyasint,omitempty"` // new instances that should run by now: those at the start, and one for each serving one stopped
+	Removed  int `cbor:"22,keyasint,omitempty"` // instances of the declared size that were removed, and that nothing has made up for
+	Declared int `cbor:"23,keyasint,omitempty"` // the declared size, if it has not changed since the step began, and otherwise 0
 
 	// The wait for instances that are missing.
 	DueAt      uint64 `cbor:"13,keyasint,omitempty"` // cluster time at which it ends; 0 if the step does not wait
@@ -64,12 +70,12 @@ func (g *progress) clone() *progress {
 		return &progress{}
 	}
 	return &progress{tallies: g.tallies, Failed: slices.Clone(g.Failed), Spared: slices.Clone(g.Spared), Lost: slices.Clone(g.Lost),
-		Recycled: slices.Clone(g.Recycled)}
+		Recycled: slices.Clone(g.Recycled), Unrecovered: slices.Clone(g.Unrecovered)}
 }
 
 func (g *progress) equal(other *progress) bool {
 	return other != nil && g.tallies == other.tallies && slices.Equal(g.Failed, other.Failed) && slices.Equal(g.Spared, other.Spared) &&
-		slices.Equal(g.Lost, other.Lost) && slices.Equal(g.Recycled, other.Recycled)
+		slices.Equal(g.Lost, other.Lost) && slices.Equal(g.Recycled, other.Recycled) && slices.Equal(g.Unrecovered, other.Unrecovered)
 }
 
 // member is what the rules need to know about a live instance.
@@ -87,7 +93,7 @@ type member struct {
 type census struct {
 	Service
 	wanted   int // new instances that must be available at the end
-	surplus  int // see tallies
+	surplus  int // new instances that are due besides, because the platform runs more than were declared
 	standbys int // new instances that must run besides, and need not be ready
 
 	outdated     []member // in the order in which they stop
@@ -102,6 +108,7 @@ type census struct {
 	available int      // new instances that are available
 	proven    int      // the same, but with workers that are between two planned restarts
 	coming    int      // new instances that wait for min_ready_ms, or that somebody has paused or is stopping
+	failing   int      // new instances that have been ready, and fail their ready check
 	standing  int      // new instances that have run for min_ready_ms without being ready; counted only if there are standbys
 	starting  []string // the ids of the other new instances that have never been ready
 	silent    []string // the ids of those that would be standing if they showed a sign of life
@@ -115,7 +122,7 @@ func (c census) down() int { return max(0, c.wanted+c.surplus-c.kept-c.proven) }
 
 // lacking returns how many new instances have yet to prove themselves.
 func (c census) lacking() int {
-	return max(0, c.wanted-c.proven, c.wanted+c.standbys-c.proven-c.standing)
+	return max(0, c.wanted+c.surplus-c.proven, c.wanted+c.standbys-c.proven-c.standing)
 }
 
 // missing returns how many instances the platform has yet to start, or to get ready.
@@ -132,7 +139,7 @@ func (r restartRun) takeCensus() (c census) {
 
 	spared, serving := 0, 0
 	r.s.Members(c.Name, func(v Instance) bool {
-		m := member{id: v.ID, name: v.Name, started: v.started(), isAvailable: v.Available(), isStopping: v.Ticket != 0,
+		m := member{id: v.ID, name: v.Name, started: v.started(), isAvailable: v.Available() && v.Crash == "", isStopping: v.Ticket != 0,
 			isSuspect: record.suspects(v), isOutOfService: v.outOfService() || v.State == InstancePaused, hasServed: v.Served}
 		if m.hasServed && !m.isStopping {
 			serving++
@@ -220,7 +227,9 @@ func (r restartRun) countNew(c *census, v *Instance, m member) {
 		c.standing++
 	case !v.Served:
 		c.starting = append(c.starting, v.ID)
-	case !slices.Contains(r.Failed, v.Incarnation) && v.Failing == "":
+	case v.Failing != "":
+		c.failing++
+	case !slices.Contains(r.Failed, v.Incarnation):
 		c.coming++
 	}
 
@@ -302,15 +311,29 @@ func (r restartRun) countRecycled(c *census) {
 }
 
 func (r restartRun) updateTallies(c *census) {
+	// Whoever changes the declared size has counted the removed instances in it. The platform may also have replaced one.
+	if int(c.Replicas) != r.Declared {
+		r.Declared, r.Removed = 0, 0
+	}
+	r.Removed = max(0, min(r.Removed, c.wanted-1, c.wanted-c.kept-max(r.Due, c.proven)))
+	c.wanted -= r.Removed
+
 	// An instance for which the step has stopped waiting may have come after all.
 	r.Excused = max(0, min(r.Excused, c.wanted+c.standbys-c.kept-c.proven-c.standing))
 	excusedStandbys := min(r.Excused, max(0, c.standbys-c.standing))
 	c.standbys -= excusedStandbys
 	c.wanted = max(0, c.wanted-(r.Excused-excusedStandbys))
 
-	// If more instances run than were declared, stopping one must still count against the canary.
-	r.Surplus = max(r.Surplus, c.kept+c.available-c.wanted)
-	c.surplus = r.Surplus
+	// If more instances have been available together than were declared, stopping one must still count against the canary.
+	record, _ := r.s.records.get(c.Name)
+	c.surplus = max(0, min(c.kept+r.Due-c.wanted, record.highest()-r.s.expected(c.Service)))
+
+	// A failure explains a missing instance only until the service has recovered from it.
+	r.Unrecovered = slices.DeleteFunc(r.Unrecovered, func(name string) bool {
+		v, live := r.s.Named(c.Name, name)
+		return live && v.Available() && v.Crash == ""
+	})
+	r.Unrecovered = r.Unrecovered[max(0, len(r.Unrecovered)-c.down()):]
 
 	gained := max(0, c.proven-r.Proven)
 	r.Owed, r.Proven = max(0, min(r.Owed-gained, c.down())), c.proven
@@ -337,8 +360,10 @@ func (s *services) isIdle(service Service) bool {
 	if len(ended) == 0 {
 		return true
 	}
-	isRestarting := ended[0].AwaitedUntil != 0 && !ended[0].signalled()
-	return ended[0].Crash == "" && !isRestarting
+	last := ended[0]
+	isRestarting := last.AwaitedUntil != 0 && !last.signalled()
+	wasAccepted := last.Counted && s.expected(service) == 0
+	return !isRestarting && (last.Crash == "" || wasAccepted)
 }
 
 // lastEnded returns the ended instances of a service that the state still has, the latest first.

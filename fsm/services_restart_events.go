@@ -95,6 +95,9 @@ func (r restartRun) fail(v Instance, why string) {
 
 	r.Failed = append(r.Failed, v.Incarnation)
 	r.Failures++
+	if v.Service == r.step.Service && !slices.Contains(r.Unrecovered, v.Name) {
+		r.Unrecovered = append(r.Unrecovered, v.Name)
+	}
 	r.p.Failure, r.Shortage = clipError(why), ""
 	r.showFailure(v)
 }
@@ -111,6 +114,11 @@ func (s *services) restartSawEnd(v Instance) {
 	} else {
 		r.noteNewEnd(v)
 	}
+
+	// Without a declared size, a removal has lowered the expected number already.
+	if r.Declared > 0 && v.Served && v.removed() && v.Ticket > r.step.Since {
+		r.Removed++
+	}
 	r.store()
 }
 
@@ -125,6 +133,7 @@ func (r restartRun) noteOutdatedEnd(v Instance) {
 	// A process that never took part in its drain was probably dead already, and its replacement is counted by itself.
 	if v.State == InstanceLost && v.Phase == "" {
 		r.Owed = max(0, r.Owed-1)
+		r.forgetDue(v)
 	}
 
 	// A standby has run beside a complete service for longer than a lease, without becoming ready. Its drain shows that it was alive.
@@ -147,8 +156,16 @@ func (r restartRun) noteLost(v Instance) {
 	}
 }
 
-func (r restartRun) takeBackStop() {
+func (r restartRun) takeBackStop(v Instance) {
 	r.Stopped, r.Owed, r.InBatch = max(0, r.Stopped-1), max(0, r.Owed-1), max(0, r.InBatch-1)
+	r.forgetDue(v)
+}
+
+// forgetDue notes that the platform owes no new instance for the given one.
+func (r restartRun) forgetDue(v Instance) {
+	if v.Served {
+		r.Due = max(0, r.Due-1)
+	}
 }
 
 func (r restartRun) noteNewEnd(v Instance) {
@@ -168,13 +185,23 @@ func (r restartRun) noteNewEnd(v Instance) {
 	// This instance may be the one that has followed a recycled worker, and nothing says which.
 	r.Recycled = nil
 
+	// Once the release has proved itself, a SIGTERM may be a scale-down. If it is none, the wanted number still misses the instance.
+	c := r.takeCensus()
+	isNeeded := c.proven < max(r.Due, r.CanarySize)
+	mayBeScaleDown := v.removed() || v.signalled() && v.Counted && r.p.Stage == StageWaves
+	if mayBeScaleDown && c.proven < r.Due {
+		r.forgetDue(v)
+	}
+
 	isObserved := r.p.Stage == StageObserving && v.started() <= r.LastCanary
 	if isObserved {
 		r.observeAnew()
 	}
 
-	wasAskedToStop := v.removed() || v.Ticket != 0 && !v.signalled()
-	isPlainExit := v.State == InstanceLeft && v.Crash == "" && !wasAskedToStop
+	// A liveness probe kills with SIGTERM too, but an autoscaler only takes instances that the step can do without.
+	isDrainOnRequest := v.Ticket != 0 && !v.signalled()
+	isSpareSignalled := v.signalled() && !isNeeded
+	isPlainExit := v.State == InstanceLeft && v.Crash == "" && !v.removed() && !isDrainOnRequest && !isSpareSignalled
 	if isJudged := r.p.Stage == StageCanary || !v.Counted; !isPlainExit || !isJudged {
 		return
 	}
@@ -199,7 +226,7 @@ func (r restartRun) noteRecycled(v Instance) {
 func (s *services) restartSawUndo(v Instance) {
 	if r, ok := s.restartOf(v.Service); ok && v.Rollout == r.p.ID && len(r.Spared) < RolloutTargetsMax {
 		r.Spared = append(r.Spared, v.started())
-		r.takeBackStop()
+		r.takeBackStop(v)
 		r.showState(v, TargetUndone)
 		r.store()
 	}
@@ -208,7 +235,8 @@ func (s *services) restartSawUndo(v Instance) {
 // restartSawAccept is called when an operator has accepted the present number of instances, which may be none.
 func (s *services) restartSawAccept(service string) {
 	if r, ok := s.restartOf(service); ok {
-		r.Surplus, r.IsIdle = 0, s.members.count(service) == 0
+		c := r.takeCensus()
+		r.Due, r.IsIdle = min(r.Due, c.proven+c.coming+c.stopping), s.members.count(service) == 0
 		r.store()
 	}
 }
@@ -223,7 +251,7 @@ func (s *services) withdrawRestart(p Rollout, all bool) Rollout {
 	for _, v := range s.askedBy(p) {
 		if v.Undoable() && (all || v.State == InstanceQueued) {
 			s.undo(v)
-			r.takeBackStop()
+			r.takeBackStop(v)
 			r.showState(v, TargetPending)
 		}
 	}

@@ -228,7 +228,7 @@ func (r restartRun) showState(v Instance, state TargetState) {
 	}
 }
 
-// sayNotReady names a new instance that has not become ready, or returns "".
+// sayNotReady names a new instance that is not ready, or returns "".
 func (r restartRun) sayNotReady(c census) string {
 	if r.EndedEarly != "" {
 		return clipError(c.Name + "/" + r.EndedEarly + " has started, but ended before it was ready")
@@ -236,16 +236,23 @@ func (r restartRun) sayNotReady(c census) string {
 
 	// A standby is not ready either, but that matters only if too few instances serve.
 	for _, m := range c.fresh {
-		if !m.hasServed && (slices.Contains(c.starting, m.id) || c.proven < c.wanted) {
-			v, _ := r.s.instances.get(m.id)
+		v, _ := r.s.instances.get(m.id)
+		switch {
+		case m.hasServed && v.Failing != "":
+			return clipError(c.Name + "/" + v.Name + " fails its ready check: " + v.Failing)
+		case !m.hasServed && (slices.Contains(c.starting, m.id) || c.proven < c.wanted):
 			return clipError(c.Name + "/" + v.Name + " has started, but did not become ready in time" + because(v.Failing))
 		}
 	}
 	return ""
 }
 
-func (c census) sayShortage() string {
-	wanted := c.wanted + c.standbys
+func (c census) sayShortage(expected int) string {
+	if expected == 0 { // there is no lower number to accept
+		return c.Name + " has no instance, and none has started in time"
+	}
+
+	wanted := c.wanted + c.surplus + c.standbys
 	return fmt.Sprintf("%s has %d of %s, and no replacement has started in time%s", c.Name, wanted-c.missing(), instances(wanted), sayAccept(c.Name))
 }
 

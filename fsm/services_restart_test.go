@@ -35,7 +35,7 @@ func (h *hosts) register(host int) string {
 	if h.renames {
 		name = id
 	}
-	h.do(RegisterInstance{ID: id, Session: id, Service: "svc", Name: name, TTLMs: 10_000, MayScaleAway: true, Release: h.release})
+	h.do(RegisterInstance{ID: id, Session: id, Service: "svc", Name: name, TTLMs: 10_000, Release: h.release})
 	h.current[host] = id
 	return id
 }
@@ -75,7 +75,7 @@ func (h *hosts) drainingHosts() (found []int) {
 }
 
 func (h *hosts) sigterm(host int) {
-	h.do(DrainInstance{ID: h.current[host], Incarnation: h.incarnation(h.current[host]), Intent: IntentRestart, KillInMs: 1})
+	h.do(DrainInstance{ID: h.current[host], Incarnation: h.incarnation(h.current[host]), Intent: IntentRestart, KillInMs: 1, MayScaleAway: true})
 	h.exit(host)
 }
 
@@ -404,7 +404,7 @@ func TestRestart_KeepsTheRulesOfLevel8DuringAnUpgradeUnlessItNamesARelease(t *te
 		t.Errorf("got %+v, want a command that needs level 9", c)
 	}
 
-	registration := Op{Command: RegisterInstance{ProvesLife: true, MayScaleAway: true, Release: "v1"}}.For(feature.Level8)
+	registration := Op{Command: RegisterInstance{ProvesLife: true, Release: "v1"}}.For(feature.Level8)
 	if registration.Level() != feature.Level8 {
 		t.Errorf("got %+v, want the command of level 8", registration.Command)
 	}

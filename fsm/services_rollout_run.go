@@ -354,6 +354,7 @@ type StepEstimate struct {
 	Rounds             int
 	DrainMs, RestartMs uint64 // assumed for each instance
 	Canary             int    // with the suspects that join it
+	SuspectsIn         string // the later service at which an unsuccessful rollout stopped, after it had got through this one
 	OnRecord           int    // drains on which the estimate is based; 0 if it is based on the phase limits
 	WorstMs            uint64
 }
@@ -366,7 +367,11 @@ func (s *services) Outline(rules RolloutRules) (Rollout, Result) { return s.draf
 func (s *services) Estimate(p Rollout) Estimate {
 	var out Estimate
 	for i, step := range p.Steps {
-		e := s.estimateStep(p.Rules, step.Service, s.planStep(p, i))
+		plan := s.planStep(p.Rules, step.Service)
+		e := s.estimateStep(p.Rules, step.Service, plan)
+		if plan.wasPassed {
+			e.SuspectsIn = s.firstWithSuspects(p.Rules, p.Steps[i+1:])
+		}
 		out.WorstMs += e.WorstMs
 		out.Steps = append(out.Steps, e)
 	}

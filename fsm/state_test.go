@@ -134,7 +134,7 @@ func (st *story) command() Command {
 	case 12:
 		c := RegisterInstance{ID: fmt.Sprintf("i%d", st.next), Session: fmt.Sprintf("is%d", st.next), Service: st.service(), Name: st.name("pod", 5), TTLMs: 1000,
 			Phases: []PhaseLimit{{Phase: "reject", LimitMs: uint64(st.r.IntN(50))}}, Platform: []string{"", "", "", PlatformKubernetes}[st.r.IntN(4)]}
-		c.MayScaleAway, c.Release = st.next%3 > 0, []string{"v1", "v1", "v1", "", "v2"}[st.next%5]
+		c.Release = []string{"v1", "v1", "v1", "", "v2"}[st.next%5]
 		if st.next%2 == 0 {
 			c.NoUndoFrom, c.KeepIfLost = "reject", true
 			c.ProvesLife = st.next%4 == 0
@@ -234,7 +234,8 @@ func (st *story) instanceCommand() Command {
 	case 0, 1, 2:
 		return SetInstanceReady{ID: v.ID, Incarnation: v.Incarnation}
 	case 3, 4:
-		return DrainInstance{ID: v.ID, Incarnation: v.Incarnation, Intent: []string{IntentRestart, IntentRemove}[st.r.IntN(2)], KillInMs: uint64(st.r.IntN(2) * st.r.IntN(300))}
+		return DrainInstance{ID: v.ID, Incarnation: v.Incarnation, Intent: []string{IntentRestart, IntentRemove}[st.r.IntN(2)], KillInMs: uint64(st.r.IntN(2) * st.r.IntN(300)),
+			MayScaleAway: st.next%3 > 0}
 	case 5:
 		return ReportPhase{ID: v.ID, Incarnation: v.Incarnation, Phase: Phases[st.r.IntN(len(Phases))], Seq: v.PhaseSeq + uint64(st.r.IntN(3)),
 			Unfinished: st.r.IntN(2) == 0, Keys: []RowRef{st.rowRef()}}

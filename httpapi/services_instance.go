@@ -40,7 +40,7 @@ func (s *Server) registerInstance() operation[api.RegisterInstance, api.Register
 			return fsm.RegisterInstance{ID: randomID(), Session: randomID(), Service: b.Service, Name: b.Name, Address: b.Address, TTLMs: b.LeaseTTLMs,
 				GraceMs: grace, Phases: phases, Platform: b.Platform, Labels: labels,
 				Continues: b.Continues, NoUndoFrom: noUndoFrom(b), KeepIfLost: true, KeepsStart: b.Continues != "", ProvesLife: provesLife(b),
-				MayScaleAway: true, Release: b.Release}, nil
+				Release: b.Release}, nil
 		},
 		answer: func(r fsm.Result) (api.Registered, int) {
 			s.rep.View(func(st *fsm.State) {
@@ -176,7 +176,7 @@ func drainInstance(_ context.Context, id string, b *api.DrainInstance) (fsm.Comm
 		return nil, p
 	}
 	return fsm.DrainInstance{ID: id, Incarnation: b.Incarnation, Intent: b.Intent, Reason: b.Reason, KillInMs: b.KillInMs, WallMs: wallMs(),
-		Crash: b.Crash}, nil
+		MayScaleAway: b.KillInMs != 0, Crash: b.Crash}, nil
 }
 
 func pauseInstance(_ context.Context, id string, b *api.InstanceWish) (fsm.Command, error) {

@@ -246,7 +246,7 @@ func estimateOf(e fsm.Estimate) *api.Estimate {
 	out := &api.Estimate{WorstMs: e.WorstMs, Services: []api.StepEstimate{}}
 	for _, x := range e.Steps {
 		out.Services = append(out.Services, api.StepEstimate{Service: x.Service, Instances: x.Instances, Canary: x.Canary, AtATime: x.AtATime, Rounds: x.Rounds, DrainMs: x.DrainMs,
-			RestartMs: x.RestartMs, OnRecord: x.OnRecord, WorstMs: x.WorstMs})
+			RestartMs: x.RestartMs, OnRecord: x.OnRecord, WorstMs: x.WorstMs, SuspectsIn: x.SuspectsIn})
 	}
 	return out
 }

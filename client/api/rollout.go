@@ -124,6 +124,8 @@ type StepEstimate struct {
 	RestartMs uint64 `json:"restart_ms,omitempty" doc:"Assumed for each restart"`
 	OnRecord  int    `json:"on_record" doc:"Drains on which the figures are based; 0: on the limits"`
 	WorstMs   uint64 `json:"worst_ms"`
+
+	SuspectsIn string `json:"suspects_in,omitempty" doc:"A later service that still has instances of an unsuccessful rollout, which a check of the whole system would see"`
 }
 
 // Rollouts is a page of rollouts, without the targets.

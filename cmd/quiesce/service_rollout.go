@@ -317,6 +317,13 @@ func (d *rolloutDraft) parse() error {
 }
 
 func (d *rolloutDraft) make(ctx context.Context) error {
+	switch later, err := d.suspectsAhead(ctx); {
+	case err != nil:
+		return err
+	case len(later) > 0:
+		return d.startAfterBaseline(ctx, later)
+	}
+
 	var made api.RolloutStatus
 	if err := d.cli.post(ctx, "/v1/rollouts", d.ask, &made); err != nil {
 		return err

@@ -28,6 +28,8 @@ type rolloutWatched struct {
 	checkEvery   time.Duration
 	checkTimeout time.Duration
 	goOn         bool // resume the rollout after its canary was observed and the checks passed
+
+	postponed postponedChecks
 }
 
 func (f *rolloutWatched) flags(cmd *cobra.Command) {
@@ -105,8 +107,13 @@ func (f *rolloutWatched) followPath(parent context.Context, c *cli, path, id str
 		joined.Go(func() { checks.run(checking) })
 	}
 	say := func(text string) { view.say(text, "") }
+	announced := -1 // the last step whose canary was explained
 	err := follow(ctx, c, path, say, func(p api.Rollout) (bool, error) {
 		checks.hear(p)
+		if step := stepOf(p); p.Step > announced && hasSuspectsInCanary(p, step) {
+			announced = p.Step
+			say(fmt.Sprintf("the canary of %s has %d instances, because they have started since an unsuccessful rollout began", step.Service, step.Canary))
+		}
 		if err := view.show(p); err != nil {
 			return true, err
 		}
@@ -114,7 +121,16 @@ func (f *rolloutWatched) followPath(parent context.Context, c *cli, path, id str
 		c.warnOfUnreached(ctx, p)
 		return rolloutVerdict(p)
 	})
+	if err == nil {
+		return f.finishPostponed(parent, c, id, view)
+	}
 	return f.detached(err, id)
+}
+
+// hasSuspectsInCanary reports whether the canary of a step is larger than the rollout has asked for.
+func hasSuspectsInCanary(p api.Rollout, step api.RolloutStep) bool {
+	asked := int(p.Canary) + (len(step.Targets)*int(p.CanaryPercent)+99)/100
+	return step.Canary > asked
 }
 
 // warnOfEmptySteps names the services for which a restart has succeeded only because they are down.
@@ -302,6 +318,8 @@ func (k *rolloutChecks) step(ctx context.Context) {
 	case err != nil:
 		k.view.say(fmt.Sprintf("the check failed: %s", err), output)
 		k.tell(ctx, "cancel", api.RolloutWish{Reason: k.reason(err), Failed: true})
+	case over && k.how.goOn && k.how.postponed[stepOf(k.now).Service] != "":
+		k.tell(ctx, "resume", api.RolloutWish{Reason: "the check is postponed to a later service"})
 	case over && k.how.goOn:
 		k.view.say(fmt.Sprintf("%d checks passed while %s was observed: the rollout continues", k.passed+1, stepOf(k.now).Service), "")
 		k.tell(ctx, "resume", api.RolloutWish{Reason: fmt.Sprintf("%d checks passed", k.passed+1)})
@@ -341,45 +359,30 @@ func (k *rolloutChecks) tell(ctx context.Context, verb string, wish api.RolloutW
 
 // check runs the command for each service that is being observed, until it fails.
 func (k *rolloutChecks) check(ctx context.Context) (output string, err error) {
-	for _, service := range observedServices(k.now) {
-		if output, err = k.checkService(ctx, service); err != nil {
+	for _, service := range k.how.postponed.during(stepOf(k.now).Service) {
+		if output, err = k.how.runCheck(ctx, k.cli, k.id, service); err != nil {
 			break
 		}
 	}
 	return output, err
 }
 
-// observedServices returns the current service. In a rollback, the services just before it may have had no canary of their own, and
-// are then observed with it.
-func observedServices(p api.Rollout) []string {
-	services := []string{stepOf(p).Service}
-	for _, step := range slices.Backward(p.Steps[:min(p.Step, len(p.Steps))]) {
-		if step.Canary > 0 {
-			break
-		}
-		if len(step.Targets) > 0 {
-			services = append(services, step.Service)
-		}
-	}
-	return services
-}
-
-// checkService runs the command once. The command and its children are in a process group, which is killed when its time is
+// runCheck runs the command once. The command and its children are in a process group, which is killed when its time is
 // over.
-func (k *rolloutChecks) checkService(ctx context.Context, service string) (output string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, k.how.checkTimeout)
+func (f *rolloutWatched) runCheck(ctx context.Context, c *cli, id, service string) (output string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, f.checkTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", k.how.check)
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", f.check)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = checkKillWait // for processes that left the group and still have the pipe
-	cmd.Env = append(os.Environ(), client.EnvAddrs+"="+strings.Join(k.cli.addrs, ","), envRollout+"="+k.id, envRolloutService+"="+service)
-	cmd.Env = append(cmd.Env, legacyCheckEnv(k.id, service)...)
+	cmd.Env = append(os.Environ(), client.EnvAddrs+"="+strings.Join(c.addrs, ","), envRollout+"="+id, envRolloutService+"="+service)
+	cmd.Env = append(cmd.Env, legacyCheckEnv(id, service)...)
 	end := &tail{max: checkOutputMax}
 	cmd.Stdout, cmd.Stderr = end, end
 	err = cmd.Run()
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		err = fmt.Errorf("it took longer than %s", k.how.checkTimeout)
+		err = fmt.Errorf("it took longer than %s", f.checkTimeout)
 	}
 	return end.String(), err
 }

@@ -53,6 +53,7 @@ type fleet struct {
 	attempt   *attempt   // the running rollout, once it has reached the service
 
 	holder    *process // of the lock that makes one of a pair active
+	surplus   int      // instances beyond the declared size
 	unproven  int      // scale-ups since all instances were last available together
 	evictions int      // restarts by SIGTERM
 	mistaken  int      // how many of them a rollout may have taken for a scale-down

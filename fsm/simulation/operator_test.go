@@ -92,6 +92,10 @@ func (w *world) addFleet(name string) {
 	if w.oneIn(3) {
 		f.budget.Replicas = uint32(size)
 	}
+	if hasSurplus := f.budget.Replicas > 0 && !f.scales && w.oneIn(4); hasSurplus {
+		f.surplus = 1 + w.IntN(3)
+		size += f.surplus
+	}
 	if w.oneIn(12) {
 		size, f.budget = 2, fsm.PutService{Name: name}
 		f.standby, f.scales, f.cutsOff = true, false, false
@@ -206,7 +210,7 @@ func (w *world) watch(cancels bool) fsm.Rollout {
 	if w.namesReleases {
 		command.Rules.Release = w.fleets[0].installed.name
 	}
-	checksAll := w.mayCheckAll()
+	check := w.newCheck(command.Rules)
 	id := w.apply(command).Rollout.ID
 
 	cancelAt, pauseAt, resumeAt := w.now+patience*len(w.fleets), -1, 0
@@ -228,7 +232,7 @@ func (w *world) watch(cancels bool) fsm.Rollout {
 		switch {
 		case w.now >= cancelAt:
 			w.apply(fsm.CancelRollout{ID: id, Reason: waitingFor(w.state.WhyRollout(p))})
-		case isChecked && !slips && w.checkFails(p, checksAll):
+		case isChecked && !slips && check.fails(p):
 			w.apply(fsm.CancelRollout{ID: id, Failed: true, Reason: "the check failed"})
 		case w.now == pauseAt && p.State == fsm.RolloutRunning:
 			pauseAt, resumeAt = -1, w.now+w.IntN(200)
@@ -282,14 +286,29 @@ func (w *world) mayCheckAll() bool {
 	})
 }
 
-// checkFails runs the operator's check, of the whole system or only of the new instances that are observed. Like the command line, it
-// includes the earlier services that had no canary of their own.
-func (w *world) checkFails(rollout fsm.Rollout, checksAll bool) bool {
-	for i, f := range w.fleets {
-		isObserved := i == rollout.Step || i < rollout.Step && rollout.Steps[i].Canary == 0
+// check is the operator's check, of the whole system or only of the new instances that are observed.
+type check struct {
+	*world
+	seesAll     bool
+	isPostponed bool // that of the first service, as the command line does it
+}
+
+func (w *world) newCheck(rules fsm.RolloutRules) check {
+	c := check{world: w, seesAll: w.mayCheckAll()}
+	outline, _ := w.state.Outline(rules)
+	c.isPostponed = c.seesAll && w.state.Estimate(outline).Steps[0].SuspectsIn != "" && c.fails(outline)
+	return c
+}
+
+func (c check) fails(rollout fsm.Rollout) bool {
+	if c.isPostponed && rollout.Step == 0 {
+		return false
+	}
+
+	for i, f := range c.fleets {
 		for _, p := range f.sessions {
 			serves := !p.ended && p.row.State != fsm.InstanceDraining
-			isChecked := checksAll || isObserved && !f.isOutdated(p)
+			isChecked := c.seesAll || i == rollout.Step && !f.isOutdated(p)
 			if serves && p.does == failsCheck && isChecked {
 				return true
 			}

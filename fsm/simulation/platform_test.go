@@ -100,7 +100,7 @@ func (f *fleet) signal(p *process, intent string) {
 	if f.attempt != nil && !f.isOutdated(p) {
 		f.attempt.signals++
 	}
-	f.apply(fsm.DrainInstance{ID: p.id, Incarnation: p.row.Incarnation, Intent: intent, KillInMs: 25_000})
+	f.apply(fsm.DrainInstance{ID: p.id, Incarnation: p.row.Incarnation, Intent: intent, KillInMs: 25_000, MayScaleAway: true})
 }
 
 // scaleDown uses a plain SIGTERM or the intent remove, under every kind of budget.

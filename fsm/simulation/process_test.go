@@ -80,7 +80,7 @@ func (f *fleet) start(s *slot) {
 func (f *fleet) register(p *process, continues string) {
 	p.id, p.leaseEnd = fmt.Sprint(p.number, "@", f.now), f.now+leaseTTL
 	f.apply(fsm.RegisterInstance{ID: p.id, Session: p.id, Service: f.budget.Name, Name: p.name, TTLMs: leaseTTL * 1000, Platform: fsm.PlatformKubernetes,
-		KeepIfLost: true, ProvesLife: true, Continues: continues, KeepsStart: continues != "", MayScaleAway: true, Release: p.release.name})
+		KeepIfLost: true, ProvesLife: true, Continues: continues, KeepsStart: continues != "", Release: p.release.name})
 }
 
 // run plays one second of a process.

@@ -132,7 +132,7 @@ func (f *fleet) unknowable(p fsm.Rollout) (n int) {
 		return f.size()
 	}
 	if f.budget.Replicas > 0 {
-		return 0
+		return f.surplus // the user has declared that the service can do without them
 	}
 
 	// A restart by SIGTERM that never ends looks like a scale-down, and the user has declared an autoscaler.
@@ -237,7 +237,9 @@ func (f *fleet) checkSpread(p *process) {
 	if f.budget.Replicas == 0 {
 		allowed += f.unproven
 	}
-	if allowed += f.tolerated(); f.installed.spread > allowed {
+
+	// A retry cannot miss an instance beyond the declared size.
+	if allowed += f.surplus + f.tolerated(); f.installed.spread > allowed {
 		f.violate(badIsConfined, "rollouts have put %s on %d instances, and %d are allowed", f.installed.name, f.installed.spread, allowed)
 	}
 }

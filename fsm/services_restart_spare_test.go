@@ -1,0 +1,222 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// These tests have services with more or fewer instances than they have declared.
+
+// addHost starts an instance beside those of the platform, and returns its host.
+func (h *hosts) addHost() int {
+	h.current = append(h.current, "")
+	h.start(len(h.current) - 1)
+	return len(h.current) - 1
+}
+
+func TestRestart_InstanceBeyondTheDeclaredSizeMustBecomeReady(t *testing.T) {
+	t.Parallel()
+	for _, stuck := range []int{0, 3} {
+		h := newHosts(t, PutService{Replicas: 2}, 4)
+		h.startAnother(RolloutRules{Canary: 1, Wave: 1})
+		for host := range stuck {
+			h.restart(host)
+		}
+
+		h.exit(stuck)
+		h.register(stuck)
+		h.pass(RestartWaitDefaultMs)
+		h.wantHosts(RolloutFailed, fmt.Sprintf("svc/h%d has started, but did not become ready", stuck))
+	}
+}
+
+func TestRestart_InstanceBeyondTheDeclaredSizeNeedNotComeBack(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 2}, 3)
+	h.startAnother(RolloutRules{Canary: 1})
+	h.exit(0)
+	h.pass(RestartWaitDefaultMs)
+	h.restartAll()
+	h.wantHosts(RolloutSucceeded, "")
+	h.wantTargets(TargetSkipped, TargetDone, TargetDone)
+}
+
+func TestRestart_SurgeDoesNotHoldUpAWave(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 3}, 3)
+	h.startAnother(RolloutRules{Canary: 1, Wave: 1, ObserveMs: testObserveMs})
+	h.restart(0)
+	h.addHost()
+	h.pass(testMinReadyMs)
+	h.sigterm(2)
+
+	h.pass(testObserveMs)
+	h.wantHosts(RolloutRunning, "", 1)
+	h.restart(1)
+	h.wantHosts(RolloutSucceeded, "")
+}
+
+func TestRestart_JobThatWasNeverReadyNeedNotComeBack(t *testing.T) {
+	t.Parallel()
+	for _, service := range []PutService{{Replicas: 3}, {}} {
+		h := newHosts(t, service, 3)
+		h.current = append(h.current, "")
+		h.register(3)
+		h.pass(standbyAfterMs)
+
+		h.startAnother(RolloutRules{Canary: 1})
+		h.exit(3)
+		h.pass(RestartWaitDefaultMs)
+		h.restartAll()
+		h.wantHosts(RolloutSucceeded, "")
+	}
+}
+
+func TestRestart_RemovalLowersTheDeclaredSizeOnlyOnce(t *testing.T) {
+	t.Parallel()
+	for _, alsoDeclares := range []bool{false, true} {
+		for _, lastComesBack := range []bool{false, true} {
+			h := newHosts(t, PutService{Replicas: 4, MaxUnavailable: 2}, 4)
+			h.startAnother(RolloutRules{Wave: 1})
+			h.do(DrainInstance{ID: h.current[3], Intent: IntentRemove})
+			h.exit(3)
+			if alsoDeclares {
+				h.do(PutService{Name: "svc", Replicas: 3, MaxUnavailable: 2, Keep: ServiceSettle})
+			}
+
+			h.restart(0)
+			h.restart(1)
+			if lastComesBack {
+				h.restart(2)
+				h.wantHosts(RolloutSucceeded, "")
+				continue
+			}
+			h.exit(2)
+			h.pass(RestartWaitDefaultMs)
+			h.wantHosts(RolloutFailed, "svc has 2 of 3 instances")
+		}
+	}
+}
+
+func TestRestart_SIGTERMsCountAsExitsOnlyIfTheCanaryNeedsTheInstance(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{MinAvailable: 1}, 3)
+	h.startAnother(RolloutRules{Canary: 1, ObserveMs: testObserveMs})
+	scaledUp := []int{h.addHost(), h.addHost(), h.addHost()}
+	h.restart(0)
+	for _, host := range scaledUp {
+		h.sigterm(host)
+	}
+	h.wantHosts(RolloutRunning, "")
+
+	for range exitsMax {
+		h.sigterm(0)
+		h.start(0)
+		h.pass(testMinReadyMs)
+	}
+	h.wantHosts(RolloutFailed, "svc/h0 does not stay up")
+}
+
+func TestRestart_CrashThatWasOvercomeDoesNotExcuseAnotherHost(t *testing.T) {
+	t.Parallel()
+	for _, renames := range []bool{false, true} {
+		h := newHosts(t, PutService{Replicas: 3, MaxUnavailable: 2}, 3)
+		h.renames = renames
+		h.startAnother(RolloutRules{Wave: 1, HaltAfter: 2})
+		h.exit(0)
+		h.start(0)
+		h.crash(h.current[0])
+		h.start(0)
+		h.pass(testMinReadyMs)
+
+		h.restart(1)
+		h.exit(2)
+		h.pass(RestartWaitDefaultMs)
+		h.wantHosts(RolloutFailed, "svc has 2 of 3 instances")
+	}
+}
+
+func TestRestart_SaysThatItWaitsForAPausedInstance(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{MaxUnavailable: 2}, 3)
+	h.startAnother(RolloutRules{Wave: 1})
+	h.restart(0)
+	h.do(PauseInstance{ID: h.current[0]})
+	h.restart(1)
+	h.wantHosts(RolloutRunning, "")
+
+	p, _ := h.Rollout(h.rollout)
+	if why := fmt.Sprint(h.WhyRollout(p)); !strings.Contains(why, "quiesce instance resume svc/h0") {
+		t.Errorf("got the explanation %s, want the advice to resume svc/h0", why)
+	}
+
+	h.do(ResumeInstance{ID: h.current[0]})
+	h.pass(testMinReadyMs)
+	h.restartAll()
+	h.wantHosts(RolloutSucceeded, "")
+}
+
+func TestRestart_AcceptEndsTheWaitForAnOnlyInstanceThatHasCrashed(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{}, 1)
+	h.crash(h.current[0])
+	h.startAnother(RolloutRules{})
+	h.pass(RestartWaitDefaultMs)
+	h.wantHosts(RolloutFailed, "quiesce service accept svc")
+
+	h.do(AcceptInstances{Service: "svc"})
+	h.startAnother(RolloutRules{})
+	h.wantHosts(RolloutSucceeded, "")
+	h.wantTargets()
+}
+
+func TestRestart_HotfixKeepsTheCanaryOfAServiceThatTheFailedRolloutGotThrough(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{}, 3)
+	h.do(PutService{Name: "web", DependsOn: []string{"svc"}})
+	startWeb := func(id, name string) {
+		h.do(RegisterInstance{ID: id, Session: id, Service: "web", Name: name, TTLMs: 10_000})
+		h.do(SetInstanceReady{ID: id, Incarnation: h.incarnation(id)})
+		h.pass(MinReadyDefaultMs)
+	}
+	startWeb("w0", "w0")
+	startWeb("w1", "w1")
+
+	rules := RolloutRules{Intent: RolloutRestart, Services: []string{"svc", "web"}, Canary: 1, ObserveMs: 2 * MinReadyDefaultMs}
+	start := func() {
+		command := RolloutOf(rules)
+		command.Start = true
+		h.rollout = must(t, h.State, command).Rollout.ID
+	}
+	start()
+	h.restart(0)
+	h.pass(rules.ObserveMs)
+	h.restartAll()
+	finish(t, h.State, "w0")
+	startWeb("w0.1", "w0")
+	h.do(CancelRollout{ID: h.rollout, Failed: true})
+
+	outline, _ := h.Outline(rules)
+	if got := h.Estimate(outline).Steps[0]; got.SuspectsIn != "web" || got.Canary != 1 {
+		t.Errorf("got the estimate %+v, want a canary of 1, and suspects in web", got)
+	}
+	start()
+	if got := h.restartAll(); len(got) != 1 {
+		t.Errorf("got the hosts %v restarted before the observation, want one", got)
+	}
+}
+
+func TestRelease_FailingInstanceIsNamedInsteadOfAShortage(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 3}, 3)
+	h.release = "v2"
+	h.startAnother(RolloutRules{Release: "v2", Canary: 1, ObserveMs: testObserveMs})
+	h.restart(0)
+	reportHealth(t, h.State, h.current[0], "status 500")
+	h.wantHosts(RolloutFailed, "svc/h0 fails its ready check")
+
+	h.startAnother(RolloutRules{Release: "v2", Canary: 1})
+	h.pass(RestartWaitDefaultMs)
+	h.wantHosts(RolloutFailed, "svc/h0 fails its ready check: status 500")
+}
