@@ -119,6 +119,45 @@ func TestRollout_CrashLoopOnOneHostFailsItAndIsRolledBack(t *testing.T) {
 	}
 }
 
+// The release "slow" serves, and only a check notices it. The service api has passed its canary when that of web fails.
+func TestRollout_OfTwoServicesIsRolledBackWithOneCheck(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	shell := harness.Start(t, harness.Options{Nodes: 1}).Shell()
+	shell.Must(t, "quiesce service set api --min-ready 1s && quiesce service set web --min-ready 1s --depends-on api")
+	for _, service := range []string{"api", "web"} {
+		shell.Write(t, service, "v1")
+		for host := range 2 {
+			loop := shell.Start(t, fmt.Sprintf(`while :; do cp %[1]s runs.%[1]s%[2]d
+				quiesce run --service %[1]s --name %[1]s%[2]d --lame-duck 0s -- sleep 600 || true; done`, service, host))
+			t.Cleanup(func() { _ = syscall.Kill(-loop.PID(), syscall.SIGKILL) })
+		}
+		harness.Until(t, "two available instances", func() bool {
+			return strings.Contains(shell.Must(t, "quiesce service show "+service+" -o json"), `"available": 2`)
+		})
+	}
+	const (
+		rollout      = "quiesce rollout new --service api --service web --canary 1 --observe 2s --check "
+		checksAll    = `'! grep -q slow runs.*'`
+		checksItsOwn = `'! grep -q slow runs.$QUIESCE_ROLLOUT_SERVICE*'`
+	)
+
+	shell.Write(t, "web", "slow")
+	shell.Run(t, rollout+checksAll).Want(t, 77, "check failed")
+	shell.Write(t, "web", "v1")
+	shell.Run(t, rollout+checksAll).Want(t, 0, "api is checked together with it", "4 of 4 done")
+
+	// A check that can tell the services apart stops a bad hotfix at its canary.
+	shell.Write(t, "web", "slow")
+	shell.Run(t, rollout+checksItsOwn).Want(t, 77, "check failed")
+	shell.Write(t, "api", "slow")
+	shell.Write(t, "web", "v2")
+	shell.Run(t, rollout+checksItsOwn).Want(t, 77, "check failed")
+	if got := strings.Count(shell.Must(t, "cat runs.api*"), "slow"); got != 1 {
+		t.Errorf("got the bad hotfix on %d instances of api, want 1", got)
+	}
+}
+
 func TestRollout_DeadProcessIsNotDoneWhileItsLeaseLasts(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()

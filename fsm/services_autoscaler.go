@@ -57,13 +57,18 @@ func (s *services) acceptEarlierSignals(service Service) int {
 			overdue++
 		}
 	}
-	return s.acceptSignals(service, min(overdue, record.highest()-s.members.count(service.Name)))
+	return s.acceptSignals(service, record.highest()-s.members.count(service.Name), overdue)
 }
 
-// acceptSignals takes up to n of the oldest SIGTERMs for scale-downs, and returns how many. No autoscaler goes below the minimum.
-func (s *services) acceptSignals(service Service, n int) int {
+// acceptSignals takes up to n of the oldest SIGTERMs for scale-downs, and returns how many. No autoscaler goes below the minimum. If
+// more instances are missing than have got SIGTERM, something keeps them from starting, and it takes none.
+func (s *services) acceptSignals(service Service, missing, n int) int {
 	record, _ := s.records.get(service.Name)
-	n = min(n, len(record.Signals), record.highest()-max(1, int(service.MinAvailable)))
+	if missing > len(record.Signals) {
+		return 0
+	}
+
+	n = min(n, missing, record.highest()-max(1, int(service.MinAvailable)))
 	if n <= 0 || !service.isAutoscaled() {
 		return 0
 	}

@@ -333,7 +333,7 @@ func (r restartRun) stopWaiting(c census) {
 	// An instance that starts and does not become ready shows that the platform has not scaled the service down.
 	if isUnready := len(c.starting) > 0 || c.failing > 0 || r.EndedEarly != ""; !isUnready {
 		c = r.giveUpSpares(c)
-		scaledAway := r.s.acceptSignals(c.Service, c.missing())
+		scaledAway := r.s.acceptSignals(c.Service, c.missing(), c.missing())
 		r.ScaledAway += scaledAway
 		missing = c.missing() - scaledAway
 	}
@@ -356,6 +356,11 @@ func (r restartRun) stopWaiting(c census) {
 		r.Failures += missing - explained
 		r.p.Failure, r.Shortage = r.sayNotReady(c), c.sayShortage(r.s.expected(c.Service))
 		r.showMissing(missing, cmp.Or(r.p.Failure, "no replacement has started in time"))
+	}
+
+	// No number of tolerated failures makes a success of a service that is down.
+	if isDown := len(c.outdated)+c.proven+c.coming == 0; isDown && c.RestartWaitMs > 0 {
+		r.Failures = max(r.Failures, int(r.p.Rules.HaltAfter))
 	}
 }
 

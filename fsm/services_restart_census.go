@@ -256,12 +256,14 @@ func (r restartRun) hasLasted(c *census, v Instance) bool {
 func inStopOrder(a, b member) int {
 	rank := func(m member) int {
 		switch {
-		case m.isOutOfService:
+		case m.isOutOfService && m.hasServed: // it may hold the lock for which a standby waits
 			return 0
-		case m.isSuspect:
+		case m.isOutOfService:
 			return 1
+		case m.isSuspect:
+			return 2
 		}
-		return 2
+		return 3
 	}
 
 	if rank(a) == rank(b) && (a.isSuspect || b.isSuspect) {

@@ -136,15 +136,25 @@ func (r restartRun) noteOutdatedEnd(v Instance) {
 		r.forgetDue(v)
 	}
 
-	// A standby has run beside a complete service for longer than a lease, without becoming ready. Its drain shows that it was alive.
-	hasWaited := v.Incarnation < r.step.Since && v.GrantedAt >= v.History[0].At+standbyAfterMs
-	if r.CompleteAt > 0 && !v.Served && hasWaited && v.State == InstanceLeft && v.Crash == "" {
+	if r.isStandby(v) && v.State == InstanceLeft {
 		r.Standbys++
-		r.s.record(v.Service, func(record *Record) {
-			grown := max(0, record.highest()-r.CompleteAt) // so many serve now, and were no standbys
-			record.Standbys = max(record.Standbys, r.Standbys-grown)
-		})
+		r.recordStandbys(r.Standbys)
 	}
+}
+
+// isStandby reports whether an instance that the step has stopped ran beside a complete service for longer than a lease, without
+// becoming ready. That counts only if its drain shows that it was alive.
+func (r restartRun) isStandby(v Instance) bool {
+	hasWaited := v.Incarnation < r.step.Since && v.GrantedAt >= v.History[0].At+standbyAfterMs
+	return r.CompleteAt > 0 && !v.Served && hasWaited && v.Crash == ""
+}
+
+// recordStandbys makes this rollout and its retries wait for n standbys.
+func (r restartRun) recordStandbys(n int) {
+	r.s.record(r.step.Service, func(record *Record) {
+		grown := max(0, record.highest()-r.CompleteAt) // so many serve now, and were no standbys
+		record.Standbys = max(record.Standbys, n-grown)
+	})
 }
 
 // standbyAfterMs is the default lease. Until that has passed, the instance may be the replacement of a dead process that still counts.
@@ -248,11 +258,16 @@ func (s *services) withdrawRestart(p Rollout, all bool) Rollout {
 	}
 
 	r := s.openRestart(p)
+	standbys := r.Standbys
 	for _, v := range s.askedBy(p) {
-		if v.Undoable() && (all || v.State == InstanceQueued) {
+		switch {
+		case v.Undoable() && (all || v.State == InstanceQueued):
 			s.undo(v)
 			r.takeBackStop(v)
 			r.showState(v, TargetPending)
+		case r.isStandby(v) && v.Phase != "": // it may end after the rollout, and a retry must not take the active instance first
+			standbys++
+			r.recordStandbys(standbys)
 		}
 	}
 	return *r.p

@@ -137,6 +137,15 @@ func TestRestart_CrashThatWasOvercomeDoesNotExcuseAnotherHost(t *testing.T) {
 	}
 }
 
+func TestRestart_HaltAfterDoesNotTolerateAServiceThatIsDown(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{}, 1)
+	h.startAnother(RolloutRules{HaltAfter: 3})
+	h.exit(0)
+	h.pass(RestartWaitDefaultMs)
+	h.wantHosts(RolloutFailed, "svc has 0 of 1 instance")
+}
+
 func TestRestart_SaysThatItWaitsForAPausedInstance(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, PutService{MaxUnavailable: 2}, 3)

@@ -58,6 +58,9 @@ type fleet struct {
 	evictions int      // restarts by SIGTERM
 	mistaken  int      // how many of them a rollout may have taken for a scale-down
 	shrunk    bool     // it was scaled down without a declaration
+
+	scaledUpAt      int
+	hasShownStandby bool // a rollout since the last success has stopped a standby that had run beside an available instance
 }
 
 func (w *world) log(format string, args ...any) {

@@ -169,6 +169,9 @@ func (w *world) deploy(releases []*release, cancels bool) {
 	if !cancels || p.State != fsm.RolloutCancelled {
 		w.checkOutcome(p)
 	}
+	for _, f := range w.fleets {
+		f.hasShownStandby = f.hasShownStandby && p.State != fsm.RolloutSucceeded
+	}
 	w.forgetRollout()
 }
 

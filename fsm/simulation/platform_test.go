@@ -89,7 +89,7 @@ func (f *fleet) disturb() {
 	case f.oneIn(2) && f.size() < instancesMax:
 		f.log("%s is scaled up", f.budget.Name)
 		f.addSlot()
-		f.unproven++
+		f.unproven, f.scaledUpAt = f.unproven+1, f.now
 		f.declareSize()
 	case listens && f.size()-1 > f.required(f.size()-1) && p.row.Ticket == 0:
 		f.scaleDown(s)

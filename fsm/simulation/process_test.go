@@ -50,17 +50,17 @@ type process struct {
 	number   int    // in the order of the starts
 	sparedBy uint64 // the rollout whose drain an operator has undone
 
-	readyAt, faultAt, exitAt, leaseEnd int
-	silentUntil                        int // it is frozen or cut off
-	faulty, ended, hasNews             bool
-	row                                fsm.Instance
+	startedAt, readyAt, faultAt, exitAt, leaseEnd int
+	silentUntil                                   int // it is frozen or cut off
+	faulty, ended, hasNews                        bool
+	row                                           fsm.Instance
 }
 
 func (p *process) String() string { return p.name + "(" + p.release.name + ")" }
 
 func (f *fleet) start(s *slot) {
 	f.started++
-	p := &process{release: f.installed, slot: s, number: f.started, name: s.name, readyAt: f.now + 1 + f.IntN(4)}
+	p := &process{release: f.installed, slot: s, number: f.started, name: s.name, startedAt: f.now, readyAt: f.now + 1 + f.IntN(4)}
 	p.does = f.installed.doesOn(s)
 	if f.renames {
 		p.name = fmt.Sprint(s.name, "-", p.number)

@@ -131,8 +131,13 @@ func (f *fleet) unknowable(p fsm.Rollout) (n int) {
 	if step := p.Steps[slices.Index(f.fleets, f)]; step.Begun && len(step.Targets) == 0 && f.evictions > 0 {
 		return f.size()
 	}
+
+	// The user has declared that the service can do without its surplus. A scale-up may have followed the success within a second.
 	if f.budget.Replicas > 0 {
-		return f.surplus // the user has declared that the service can do without them
+		if f.scaledUpAt == f.now {
+			n++
+		}
+		return n + f.surplus
 	}
 
 	// A restart by SIGTERM that never ends looks like a scale-down, and the user has declared an autoscaler.
@@ -156,8 +161,9 @@ func (f *fleet) unknowable(p fsm.Rollout) (n int) {
 func (f *fleet) checkFailure(p fsm.Rollout) {
 	broken := 0
 	for _, s := range f.slots {
-		// Most faults of a standby show only when it becomes active.
-		isHidden := f.standby && s.process != f.holder && !slices.Contains([]string{neverStarts, diesEarly}, f.installed.does)
+		// Most faults of a standby show only when it becomes active. Nobody misses one that no rollout has seen standing by.
+		staysDown := slices.Contains([]string{neverStarts, diesEarly}, f.installed.does)
+		isHidden := f.standby && s.process != f.holder && (!staysDown || !f.hasShownStandby)
 		if !s.removed && !isHidden && f.installed.doesOn(s) != works {
 			broken++
 		}
@@ -173,6 +179,9 @@ func (f *fleet) checkFailure(p fsm.Rollout) {
 // checkDrain is called when a drain that a rollout has asked for is granted.
 func (f *fleet) checkDrain(p *process) {
 	f.log("the rollout stops %s", p)
+	if f.standby && !p.row.Served && !p.ended && f.now >= p.startedAt+leaseTTL && f.holder.row.Available() {
+		f.hasShownStandby = true
+	}
 	if p.row.From != fsm.InstanceReady || p.row.Failing != "" || p.ended {
 		return
 	}
