@@ -140,7 +140,8 @@ func (s *cachesync) keepComparison(end FinishReconciliation) {
 		return
 	}
 	hasUncachedRows := p.Counts.NotComparable > 0 && !end.SkipsUncached
-	if p.Recheck && (blind || hasUncachedRows || !p.foundNothing()) {
+	showsAllEqual := !blind && !hasUncachedRows && p.foundNothing()
+	if p.Recheck && !showsAllEqual {
 		return
 	}
 

@@ -147,7 +147,7 @@ func (p opPart) describe(table *strings.Builder) {
 	table.WriteString("\n")
 }
 
-// outcomeAlone says what becomes of an op with one field in a cluster of an earlier level.
+// outcomeAlone returns what becomes of an op with one field in a cluster of an earlier level.
 func (p opPart) outcomeAlone(f storedField, level int) string {
 	reduced := p.with(f).For(level)
 	if reduced.Level() > level {
@@ -166,7 +166,7 @@ func (p opPart) outcomeAlone(f storedField, level int) string {
 	return outcome
 }
 
-// outcomeTogether says what becomes of an op with all fields in a cluster of an earlier level.
+// outcomeTogether returns what becomes of an op with all fields in a cluster of an earlier level.
 func (p opPart) outcomeTogether(level int) string {
 	reduced := p.with(p.fields...).For(level)
 	outcome := "accepted"

@@ -297,7 +297,8 @@ func (k *keyPhase) remember(key string) bool {
 // count adds the outcome of a suspected key to its part.
 func (k *keyPhase) count(part *keyPart, s *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
 	part.open--
-	if outcome == compare.InFlight && (k.needed() || k.endsDoubt) && seen.MayBeOrphan() { // nothing else would look at this key
+	isLastLook := k.needed() || k.endsDoubt // nothing else would look at this key
+	if outcome == compare.InFlight && isLastLook && seen.MayBeOrphan() {
 		outcome = compare.Confirmed
 	}
 	if outcome != compare.Confirmed && k.seeksLateRows() {

@@ -138,7 +138,7 @@ func (p *reconciliation) repairLateRows(ctx context.Context, found []compare.Row
 	return differing, nil
 }
 
-// enqueueRepairs gives some rows an event outside a checkpoint, unless this is a dry run.
+// enqueueRepairs enqueues an event for each of some rows outside a checkpoint, unless this is a dry run.
 func (p *reconciliation) enqueueRepairs(ctx context.Context, rows []fsm.RowRef) error {
 	if p.logged.Mode == fsm.ReconciliationDryRun {
 		return nil

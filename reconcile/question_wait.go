@@ -133,7 +133,7 @@ func (p *reconciliation) repairAllLateRows(ctx context.Context) error {
 	return nil
 }
 
-// repairArrived gives an event to each row that one of some doubted keys has got.
+// repairArrived enqueues an event for each row that has arrived for one of the doubted keys.
 func (p *reconciliation) repairArrived(ctx context.Context, keys []string) error {
 	found, err := p.comparer.RowsOf(ctx, keys)
 	if err != nil {

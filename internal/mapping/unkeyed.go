@@ -56,8 +56,11 @@ func (m *Mapping) UnkeyedRowIn(raw []json.RawMessage, why string) (UnkeyedRow, b
 
 		// The limit of keyPartText is for values that have a key, so a longer text is read here.
 		value, malformed := keyPartText(raw[i], c.class)
-		if malformed != "" && (len(raw[i]) <= keyPartBytesMax || json.Unmarshal(raw[i], &value) != nil) {
-			return UnkeyedRow{}, false
+		if malformed != "" {
+			isLongText := len(raw[i]) > keyPartBytesMax && json.Unmarshal(raw[i], &value) == nil
+			if !isLongText {
+				return UnkeyedRow{}, false
+			}
 		}
 		if _, refused := c.partOf(value); refused != "" && !c.holdsWithoutKey(value) {
 			return UnkeyedRow{}, false

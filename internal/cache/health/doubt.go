@@ -68,7 +68,12 @@ func (open openFindings) worst(f *Facts) (worst fsm.Reconciliation) {
 	m := f.Mapping
 	for _, p := range open {
 		superseded := p.Revision != m.Revision || (m.Compared != nil && m.Compared.Reconciliation > p.ID)
-		if !superseded && (f.leavesOrphans(p) || (f.leavesWrongRows(p) && !f.leavesOrphans(worst))) {
+		if superseded {
+			continue
+		}
+
+		isWorstOfRows := f.leavesWrongRows(p) && !f.leavesOrphans(worst)
+		if f.leavesOrphans(p) || isWorstOfRows {
 			worst = p
 		}
 	}

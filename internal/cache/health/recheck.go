@@ -84,7 +84,8 @@ func (f *Facts) awaitsComparison() bool {
 
 	// The miss of a sharded cache may concern a table that it has no room for, which no comparison would see.
 	if m.Miss != nil {
-		return (!m.Sharded() || hasOrphansLeft(m)) && !f.hasInvisibleGap()
+		mayConcernUnseenTable := m.Sharded() && !hasOrphansLeft(m)
+		return !mayConcernUnseenTable && !f.hasInvisibleGap()
 	}
 	hasUncomparableRows := m.Compared != nil && m.Compared.NotComparable > 0 && f.Spec.Mode != mapping.Invalidate
 	return hasUncomparableRows || f.compared() != nil && (f.Spec.HasValues() || f.doubtsOrphans())

@@ -54,7 +54,7 @@ func (d *draft) completeKey() error {
 	return nil
 }
 
-// noteEscape says which rows a chosen key leaves out, unless the user has decided on that.
+// noteEscape adds a note about the rows that a chosen key leaves out, unless the user has decided on that.
 func (d *draft) noteEscape() {
 	if d.spec.Escape != "" || d.spec.Mode == mapping.Invalidate {
 		return
