@@ -145,7 +145,7 @@ func TestRollout_OfTwoServicesIsRolledBackWithOneCheck(t *testing.T) {
 	shell.Write(t, "web", "slow")
 	shell.Run(t, rollout+checksAll).Want(t, 77, "check failed")
 	shell.Write(t, "web", "v1")
-	shell.Run(t, rollout+checksAll).Want(t, 0, "api is checked together with it", "4 of 4 done")
+	shell.Run(t, rollout+checksAll).Want(t, 0, "all of api is restarted before it is checked", "4 of 4 done")
 
 	// A check that can tell the services apart stops a bad hotfix at its canary.
 	shell.Write(t, "web", "slow")

@@ -13,20 +13,24 @@ func (v Service) isAutoscaled() bool {
 // signal is the end of an instance by SIGTERM.
 type signal struct {
 	_    struct{} `cbor:",toarray"`
-	Name string
-	At   uint64 // cluster time
+	Name string   // empty if the instance was never ready, so that any later start may be its restart
+	At   uint64   // cluster time
 }
 
 // recordSignal is called when an instance has ended.
 func (s *services) recordSignal(v Instance) {
 	service, _ := s.services.get(v.Service)
-	mayBeScaleDown := v.MayScaleAway && v.signalled() && !v.removed() && v.Served
+	mayBeScaleDown := v.MayScaleAway && v.signalled() && !v.removed()
 	if !mayBeScaleDown || !service.isAutoscaled() {
 		return
 	}
 
+	latest := signal{At: s.counters.Now}
+	if v.Served {
+		latest.Name = v.Name
+	}
 	s.record(v.Service, func(r *Record) {
-		r.Signals = append(slices.Clone(r.Signals[max(0, len(r.Signals)-RolloutTargetsMax+1):]), signal{Name: v.Name, At: s.counters.Now})
+		r.Signals = append(slices.Clone(r.Signals[max(0, len(r.Signals)-RolloutTargetsMax+1):]), latest)
 	})
 	s.forgetReplacedSignals(v.Service)
 }
@@ -42,7 +46,7 @@ func (s *services) forgetReplacedSignals(service string) {
 // forgetSignalOf is called when an instance registers. If its name has got a SIGTERM, that was a restart.
 func (s *services) forgetSignalOf(v Instance) {
 	record, _ := s.records.get(v.Service)
-	isNamesake := func(x signal) bool { return x.Name == v.Name }
+	isNamesake := func(x signal) bool { return x.Name == v.Name || x.Name == "" }
 	if slices.ContainsFunc(record.Signals, isNamesake) {
 		s.record(v.Service, func(r *Record) { r.Signals = slices.DeleteFunc(slices.Clone(r.Signals), isNamesake) })
 	}
@@ -66,6 +70,12 @@ func (s *services) acceptSignals(service Service, missing, n int) int {
 	record, _ := s.records.get(service.Name)
 	if missing > len(record.Signals) {
 		return 0
+	}
+
+	// A liveness probe kills an instance that never becomes ready, and the platform may start it again at any moment.
+	mayRestart := func(x signal) bool { return x.Name == "" && s.counters.Now < x.At+service.RestartWaitMs }
+	if i := slices.IndexFunc(record.Signals, mayRestart); i >= 0 {
+		n = min(n, i)
 	}
 
 	n = min(n, missing, record.highest()-max(1, int(service.MinAvailable)))

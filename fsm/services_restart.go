@@ -170,7 +170,7 @@ func (s *services) firstWithSuspects(rules RolloutRules, steps []RolloutStep) st
 
 // advanceStage begins the observation when the canary is available, and the waves when it has lasted.
 func (r restartRun) advanceStage(c census) {
-	hasCanary := r.canaries(c) >= min(r.CanarySize, c.wanted) && !c.isCanaryInterrupted
+	hasCanary := r.canaries(c) >= min(r.CanarySize, c.wanted) && c.overtaken == 0 && !c.isCanaryInterrupted
 	if r.p.Stage == StageObserving && !hasCanary {
 		r.observeAnew()
 	}
@@ -253,6 +253,8 @@ func (r restartRun) stopOutdated(c census) (asked bool) {
 		r.BatchHasSuspects = r.BatchHasSuspects || m.isSuspect
 		if m.hasServed {
 			r.Due++
+		} else {
+			c.leavingUnready++
 		}
 		c.kept -= countOf(v).available
 		asked = true
@@ -273,6 +275,12 @@ func (r restartRun) mayStop(c census, m member) bool {
 
 	limit, isCanary := r.limit(), r.p.Stage == StageCanary
 	if isBatchFull := limit > 0 && r.InBatch >= limit; isBatchFull {
+		return false
+	}
+
+	// Standbys are no part of the wanted number, so they need a count of their own.
+	mayBeStandby := !m.hasServed && !m.isSuspect
+	if standbysDown := c.leavingUnready + max(0, c.standbys-c.standing); mayBeStandby && limit > 0 && standbysDown >= limit {
 		return false
 	}
 
@@ -328,7 +336,7 @@ func (r restartRun) isOverdue(c census) bool {
 func (r restartRun) stopWaiting(c census) {
 	missing := c.missing()
 	r.Owed, r.DueAt, r.LeastWork = min(r.Owed, c.stopping), 0, 0
-	r.Due = min(r.Due, c.proven+c.coming+c.stopping)
+	r.Due, r.Overtaken = min(r.Due, c.proven+c.coming+c.stopping), nil
 
 	// An instance that starts and does not become ready shows that the platform has not scaled the service down.
 	if isUnready := len(c.starting) > 0 || c.failing > 0 || r.EndedEarly != ""; !isUnready {
@@ -349,11 +357,10 @@ func (r restartRun) stopWaiting(c census) {
 		return
 	}
 
-	// The step goes on without them if it may. An instance that has crashed and stays down is one failure, not two.
-	explained := min(missing, len(r.Unrecovered))
-	r.Excused, r.Unrecovered = r.Excused+missing, r.Unrecovered[explained:]
-	if c.RestartWaitMs > 0 && missing > explained {
-		r.Failures += missing - explained
+	// The step goes on without them if it may.
+	r.Excused += missing
+	if c.RestartWaitMs > 0 {
+		r.Failures += missing
 		r.p.Failure, r.Shortage = r.sayNotReady(c), c.sayShortage(r.s.expected(c.Service))
 		r.showMissing(missing, cmp.Or(r.p.Failure, "no replacement has started in time"))
 	}
@@ -365,10 +372,14 @@ func (r restartRun) stopWaiting(c census) {
 }
 
 // giveUpSpares ends the wait for instances that the service does not want: those beyond its declared size, and those that were never
-// ready and may have been jobs. The standby of a single instance stays wanted, because stopping that one would leave nothing.
+// ready and may have been jobs.
 func (r restartRun) giveUpSpares(c census) census {
 	c.surplus = 0
-	if c.wanted > 1 && c.standbys > c.standing {
+
+	// A missing standby may be all that shows a release which does not start. So it stays wanted if the next stop would leave nothing,
+	// and also if it has filled the canary or the wave of a service without a declared size.
+	mayHaveFailedCanary := c.Replicas == 0 && len(c.fresh) == 0 && r.limit() > 0
+	if c.wanted > 1 && !mayHaveFailedCanary && c.standbys > c.standing {
 		c.standbys, r.Standbys = c.standing, min(r.Standbys, c.standing)
 		r.s.record(c.Name, func(record *Record) { record.Standbys = c.standbys })
 	}
@@ -422,9 +433,7 @@ func (r Record) suspects(v Instance) bool {
 func (s *services) recordSuspicion(p Rollout) {
 	began := p.Steps[0].Since
 	for i, step := range p.Steps {
-		// A service that the rollout has not reached may be down because of the release, so only an idle one is left out.
-		wasIdle := step.Begun && step.Progress.IsIdle
-		hasNoSuspects := began == 0 || wasIdle
+		hasNoSuspects := began == 0 || s.wasIdle(p, step)
 		if hasNoSuspects && p.State != RolloutSucceeded {
 			continue
 		}
@@ -442,6 +451,18 @@ func (s *services) recordSuspicion(p Rollout) {
 			r.Suspicion = &doubt
 		})
 	}
+}
+
+// wasIdle reports whether the service of a step was stopped on purpose. One that the rollout has not reached may be down because of the
+// release, unless it was down before.
+func (s *services) wasIdle(p Rollout, step RolloutStep) bool {
+	if step.Begun {
+		return step.Progress.IsIdle
+	}
+
+	service, _ := s.services.get(step.Service)
+	endedMeanwhile := func(v Instance) bool { return v.EndedAt > p.StartedAt }
+	return s.isIdle(service) && !slices.ContainsFunc(s.lastEnded(service.Name), endedMeanwhile)
 }
 
 // sayFailure returns why the rollout has failed.

@@ -14,6 +14,7 @@ type progress struct {
 	Recycled []life         `cbor:"33,keyasint,omitempty" json:",omitempty"` // new instances that have ended as planned, in that order
 
 	Unrecovered []string `cbor:"34,keyasint,omitempty" json:",omitempty"` // names of the failed instances that the service still lacks
+	Overtaken   []string `cbor:"35,keyasint,omitempty" json:",omitempty"` // ids of starting instances for which no other may stand in
 }
 
 // tallies is the part of a progress that can be compared with ==.
@@ -70,12 +71,13 @@ func (g *progress) clone() *progress {
 		return &progress{}
 	}
 	return &progress{tallies: g.tallies, Failed: slices.Clone(g.Failed), Spared: slices.Clone(g.Spared), Lost: slices.Clone(g.Lost),
-		Recycled: slices.Clone(g.Recycled), Unrecovered: slices.Clone(g.Unrecovered)}
+		Recycled: slices.Clone(g.Recycled), Unrecovered: slices.Clone(g.Unrecovered), Overtaken: slices.Clone(g.Overtaken)}
 }
 
 func (g *progress) equal(other *progress) bool {
 	return other != nil && g.tallies == other.tallies && slices.Equal(g.Failed, other.Failed) && slices.Equal(g.Spared, other.Spared) &&
-		slices.Equal(g.Lost, other.Lost) && slices.Equal(g.Recycled, other.Recycled) && slices.Equal(g.Unrecovered, other.Unrecovered)
+		slices.Equal(g.Lost, other.Lost) && slices.Equal(g.Recycled, other.Recycled) && slices.Equal(g.Unrecovered, other.Unrecovered) &&
+		slices.Equal(g.Overtaken, other.Overtaken)
 }
 
 // member is what the rules need to know about a live instance.
@@ -96,13 +98,15 @@ type census struct {
 	surplus  int // new instances that are due besides, because the platform runs more than were declared
 	standbys int // new instances that must run besides, and need not be ready
 
-	outdated     []member // in the order in which they stop
-	kept         int      // outdated instances that are available, and not stopping
-	stopping     int      // outdated instances that were asked to stop
-	queued       int      // those of them that the rollout has asked, and that wait for the budget
-	suspects     int      // outdated suspects
-	neverReady   int      // outdated instances that have never been ready, such as standbys
-	awaitedUntil uint64   // until when an outdated instance is awaited that was lost
+	outdated       []member // in the order in which they stop
+	kept           int      // outdated instances that are available, and not stopping
+	stopping       int      // outdated instances that were asked to stop
+	queued         int      // those of them that the rollout has asked, and that wait for the budget
+	suspects       int      // outdated suspects
+	neverReady     int      // outdated instances that have never been ready, such as standbys
+	leavingUnready int      // those of them that were asked to stop
+	waitingUnready int      // those of them that were not, and are no suspects
+	awaitedUntil   uint64   // until when an outdated instance is awaited that was lost
 
 	fresh     []member // the new instances
 	available int      // new instances that are available
@@ -111,6 +115,7 @@ type census struct {
 	failing   int      // new instances that have been ready, and fail their ready check
 	standing  int      // new instances that have run for min_ready_ms without being ready; counted only if there are standbys
 	starting  []string // the ids of the other new instances that have never been ready
+	overtaken int      // those of them for which no other may stand in
 	silent    []string // the ids of those that would be standing if they showed a sign of life
 
 	isCanaryInterrupted bool   // an instance that is being observed is paused, failing or stopping
@@ -118,17 +123,21 @@ type census struct {
 }
 
 // down returns how many instances count against the canary or the wave.
-func (c census) down() int { return max(0, c.wanted+c.surplus-c.kept-c.proven) }
+func (c census) down() int { return max(c.overtaken, c.wanted+c.surplus-c.kept-c.proven) }
 
 // lacking returns how many new instances have yet to prove themselves.
 func (c census) lacking() int {
-	return max(0, c.wanted+c.surplus-c.proven, c.wanted+c.standbys-c.proven-c.standing)
+	return max(c.overtaken, c.wanted+c.surplus-c.proven, c.wanted+c.standbys-c.proven-c.standing)
 }
 
 // missing returns how many instances the platform has yet to start, or to get ready.
 func (c census) missing() int {
-	present := len(c.outdated) + c.proven + c.coming
-	return max(0, c.wanted+c.surplus-present, c.wanted+c.standbys-present-c.standing)
+	present := len(c.outdated) + max(c.proven, c.available+c.coming) // a worker that is coming back may be proven already
+	withStandbys := c.wanted + c.standbys - present - c.standing
+
+	// A standby whose turn has not come is not among those that the step has stopped, and so makes up for none of them.
+	onlyStandbys := min(c.standbys-c.standing, withStandbys+c.waitingUnready)
+	return max(c.overtaken, c.wanted+c.surplus-present, withStandbys, onlyStandbys)
 }
 
 // takeCensus counts the instances of the step's service, and updates the tallies that follow from the counts.
@@ -175,6 +184,9 @@ func (r restartRun) takeCensus() (c census) {
 	}
 	r.countRecycled(&c)
 
+	r.Overtaken = slices.DeleteFunc(r.Overtaken, func(id string) bool { return !slices.Contains(c.starting, id) })
+	c.overtaken = len(r.Overtaken)
+
 	// A service that runs wants at least one instance, so that no rollout succeeds without having seen its release.
 	if !r.IsIdle {
 		c.wanted = max(1, r.s.expected(c.Service)) - spared
@@ -195,8 +207,16 @@ func (c *census) countOutdated(m member) {
 	if m.isSuspect {
 		c.suspects++
 	}
-	if !m.hasServed {
-		c.neverReady++
+	if m.hasServed {
+		return
+	}
+
+	c.neverReady++
+	switch {
+	case m.isStopping:
+		c.leavingUnready++
+	case !m.isSuspect:
+		c.waitingUnready++
 	}
 }
 
@@ -330,12 +350,15 @@ func (r restartRun) updateTallies(c *census) {
 	record, _ := r.s.records.get(c.Name)
 	c.surplus = max(0, min(c.kept+r.Due-c.wanted, record.highest()-r.s.expected(c.Service)))
 
-	// A failure explains a missing instance only until the service has recovered from it.
+	// A tolerated failure excuses a missing instance at once, but only until the service has recovered from it.
 	r.Unrecovered = slices.DeleteFunc(r.Unrecovered, func(name string) bool {
 		v, live := r.s.Named(c.Name, name)
 		return live && v.Available() && v.Crash == ""
 	})
-	r.Unrecovered = r.Unrecovered[max(0, len(r.Unrecovered)-c.down()):]
+	excusable := max(0, min(c.missing(), c.wanted-1))
+	r.Unrecovered = r.Unrecovered[max(0, len(r.Unrecovered)-excusable):]
+	fromSurplus := min(c.surplus, len(r.Unrecovered))
+	c.surplus, c.wanted = c.surplus-fromSurplus, c.wanted-(len(r.Unrecovered)-fromSurplus)
 
 	gained := max(0, c.proven-r.Proven)
 	r.Owed, r.Proven = max(0, min(r.Owed-gained, c.down())), c.proven

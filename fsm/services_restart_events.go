@@ -49,6 +49,21 @@ func (s *services) restartSawStart(v Instance) Instance {
 	return s.reconsidered(v)
 }
 
+// restartSawService is called when an instance has become ready for the first time. It may be a job, so it does not stand in for an
+// earlier one that has the name of an awaited instance and is still starting.
+func (s *services) restartSawService(v Instance) {
+	awaited, _ := s.instances.get(v.Follows)
+	namesake, live := s.Named(v.Service, awaited.Name)
+	if hasOvertaken := live && !namesake.Served && namesake.started() < v.started(); !hasOvertaken {
+		return
+	}
+
+	if r, ok := s.restartOf(v.Service); ok && !slices.Contains(r.Overtaken, namesake.ID) {
+		r.Overtaken = append(r.Overtaken, namesake.ID)
+		r.store()
+	}
+}
+
 // restartSawFailure is called when an instance has crashed, or was lost or forced. That also counts for a service whose step is
 // over, because the later services may depend on it.
 func (s *services) restartSawFailure(p Rollout, v Instance) {

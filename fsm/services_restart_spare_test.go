@@ -59,18 +59,115 @@ func TestRestart_SurgeDoesNotHoldUpAWave(t *testing.T) {
 
 func TestRestart_JobThatWasNeverReadyNeedNotComeBack(t *testing.T) {
 	t.Parallel()
-	for _, service := range []PutService{{Replicas: 3}, {}} {
-		h := newHosts(t, service, 3)
+	for replicas, canary := range map[uint32]uint32{3: 1, 0: 0} {
+		h := newHosts(t, PutService{Replicas: replicas}, 3)
 		h.current = append(h.current, "")
 		h.register(3)
 		h.pass(standbyAfterMs)
 
-		h.startAnother(RolloutRules{Canary: 1})
+		h.startAnother(RolloutRules{Canary: canary})
 		h.exit(3)
 		h.pass(RestartWaitDefaultMs)
 		h.restartAll()
 		h.wantHosts(RolloutSucceeded, "")
 	}
+}
+
+func TestRestart_JobDoesNotStandInForAnInstanceThatIsStillStarting(t *testing.T) {
+	t.Parallel()
+	for _, stuck := range []int{0, 2} {
+		h := newHosts(t, PutService{Replicas: 3}, 3)
+		h.startAnother(RolloutRules{Canary: 1})
+		for host := range stuck {
+			h.restart(host)
+		}
+		h.exit(stuck)
+		h.register(stuck)
+
+		h.addHost()
+		h.pass(testMinReadyMs)
+		h.wantHosts(RolloutRunning, "")
+		h.pass(RestartWaitDefaultMs)
+		h.wantHosts(RolloutFailed, fmt.Sprintf("svc/h%d has started, but did not become ready", stuck))
+	}
+}
+
+func TestRestart_StandbysCountAgainstTheCanary(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{}, 2)
+	h.current = append(h.current, "", "")
+	h.register(2)
+	h.register(3)
+	h.pass(standbyAfterMs)
+
+	h.startAnother(RolloutRules{Canary: 1})
+	h.wantHosts(RolloutRunning, "", 2)
+	h.exit(2)
+	h.wantHosts(RolloutRunning, "")
+	h.pass(RestartWaitDefaultMs)
+	h.wantHosts(RolloutFailed, "no replacement has started in time")
+}
+
+func TestRestart_WorkersThatRecycleDoNotProlongTheWaitForAMissingHost(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 3, MaxUnavailable: 3}, 3)
+	h.startAnother(RolloutRules{})
+	h.exit(2)
+	h.restart(0, 1)
+	for turn := range 3 {
+		id := h.current[turn%2]
+		h.do(FinishInstance{ID: id, Incarnation: h.incarnation(id), Left: true, Intent: IntentRestart})
+		h.start(turn % 2)
+		h.pass(testMinReadyMs, RestartWaitDefaultMs/2)
+	}
+	h.wantHosts(RolloutFailed, "svc has 2 of 3 instances")
+}
+
+func TestRestart_RollbackAcceptsThatAnAutoscalerHasRemovedTheUnreadyCanary(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{MinAvailable: 2}, 4)
+	h.startAnother(RolloutRules{Canary: 1})
+	h.exit(0)
+	h.register(0)
+	h.pass(RestartWaitDefaultMs)
+	h.wantHosts(RolloutFailed, "did not become ready")
+	h.sigterm(0)
+
+	h.startAnother(RolloutRules{Canary: 1})
+	h.pass(RestartWaitDefaultMs)
+	h.restartAll()
+	h.wantHosts(RolloutSucceeded, "counts as a scale-down")
+}
+
+func TestRestart_RollbackPassesALaterServiceThatWasStoppedBefore(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{}, 2)
+	h.do(PutService{Name: "worker", Replicas: 1})
+	h.do(RegisterInstance{ID: "w", Session: "w", Service: "worker", Name: "w", TTLMs: 10_000})
+	h.do(SetInstanceReady{ID: "w", Incarnation: h.incarnation("w")})
+	h.do(DrainInstance{ID: "w", Intent: IntentRestart, KillInMs: 1})
+	finish(t, h.State, "w")
+
+	command := started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc", "worker"}})
+	h.rollout = must(t, h.State, command).Rollout.ID
+	h.restart(0)
+	h.do(CancelRollout{ID: h.rollout, Failed: true})
+	h.pass(testMinReadyMs)
+
+	h.rollout = must(t, h.State, command).Rollout.ID
+	h.restartAll()
+	h.wantHosts(RolloutSucceeded, "")
+}
+
+func TestRestart_HaltAfterDoesNotWaitForAHostThatHasCrashed(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{}, 2)
+	h.startAnother(RolloutRules{HaltAfter: 2})
+	h.restart(0)
+	h.exit(1)
+	h.start(1)
+	h.crash(h.current[1])
+	h.wantHosts(RolloutSucceeded, "svc lacks 1 instance, which halt-after tolerates")
 }
 
 func TestRestart_RemovalLowersTheDeclaredSizeOnlyOnce(t *testing.T) {
@@ -193,11 +290,7 @@ func TestRestart_HotfixKeepsTheCanaryOfAServiceThatTheFailedRolloutGotThrough(t 
 	startWeb("w1", "w1")
 
 	rules := RolloutRules{Intent: RolloutRestart, Services: []string{"svc", "web"}, Canary: 1, ObserveMs: 2 * MinReadyDefaultMs}
-	start := func() {
-		command := RolloutOf(rules)
-		command.Start = true
-		h.rollout = must(t, h.State, command).Rollout.ID
-	}
+	start := func() { h.rollout = must(t, h.State, started(rules)).Rollout.ID }
 	start()
 	h.restart(0)
 	h.pass(rules.ObserveMs)

@@ -274,7 +274,7 @@ func (p Rollout) sayRemarks() string {
 		if n := step.Progress.ScaledAway; n > 0 {
 			remarks = append(remarks, fmt.Sprintf("%s of %s got SIGTERM and did not come back, which counts as a scale-down", instances(n), step.Service))
 		}
-		if n := step.Progress.Excused; n > 0 && step.Progress.Failures > 0 {
+		if n := step.Progress.Excused + len(step.Progress.Unrecovered); n > 0 && step.Progress.Failures > 0 {
 			remarks = append(remarks, fmt.Sprintf("%s lacks %s, which halt-after tolerates", step.Service, instances(n)))
 		}
 		if n := len(step.Progress.Spared); n > 0 {

@@ -40,6 +40,7 @@ func (s *services) putInService(v Instance) Instance {
 	service, _ := s.services.get(v.Service)
 	if !v.Served {
 		v = s.replace(v)
+		s.restartSawService(v)
 		s.recordLife(v.Service)
 	}
 	v.Served = true

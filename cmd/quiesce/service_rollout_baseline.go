@@ -69,7 +69,7 @@ func (d *rolloutDraft) startAfterBaseline(ctx context.Context, later postponedCh
 	for _, service := range slices.Sorted(maps.Keys(later)) {
 		if fails(service) && fails(later[service]) {
 			d.watched.postponed[service] = later[service]
-			d.cli.say(fmt.Sprintf("the check fails already, and %s still has instances of an unsuccessful rollout, so %s is checked together with it",
+			d.cli.say(fmt.Sprintf("the check fails already, and %s still has instances of an unsuccessful rollout, so all of %s is restarted before it is checked",
 				later[service], service))
 		}
 	}
