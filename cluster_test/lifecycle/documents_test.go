@@ -93,7 +93,10 @@ func groups(s *scene) {
 	s.quiesce("reconciliation run few", 0)
 
 	s.exec("INSERT INTO orders VALUES (5, 7)")
-	s.quiesce("cache wait few --within 5s", 75, "1 row could not be written", "more than 3 rows of orders", "outbox dead ls")
+
+	// The oversized group is invalidated, so it holds up no wait for the others.
+	s.quiesce("cache wait few --within 5s", 0, "1 row could not be written", "more than 3 rows of orders", "outbox dead ls")
+	s.quiesce("cache status few --check", 65, "more than 3 rows of orders")
 	s.quiesce("outbox dead ls", 0, "more than 3 rows of orders")
 	s.holds("latest", "0", "EXISTS", "few:7")
 }

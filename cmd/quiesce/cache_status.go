@@ -49,10 +49,7 @@ time, no slow reader can still store an old version of it.`,
 			}
 
 			err := c.show(into, func(w io.Writer) {
-				for i := range all.Caches {
-					c.explainDead(cmd.Context(), &all.Caches[i])
-				}
-				writeCaches(w, all.Caches)
+				c.writeExplained(cmd.Context(), w, all.Caches)
 				writeKeysOfRemoved(w, all)
 			})
 
@@ -88,8 +85,7 @@ func (c *cli) cacheShow() *cobra.Command {
 			}
 
 			return c.show(got, func(w io.Writer) {
-				c.explainDead(cmd.Context(), &got.Cache)
-				writeCaches(w, []api.Cache{got.Cache})
+				c.writeExplained(cmd.Context(), w, []api.Cache{got.Cache})
 				writeRowsFrom(w, got.Cache)
 				fmt.Fprintln(w)
 				writeMapping(w, got.Mapping)
@@ -105,6 +101,14 @@ func writeRowsFrom(w io.Writer, cache api.Cache) {
 	case api.RowsFromSelect:
 		fmt.Fprintf(w, "\nChanged rows are read from MySQL, because %s.\n", plain(cache.WhyRead))
 	}
+}
+
+// writeExplained writes the status of some caches. A cache can be current although it has dead letters, so each command names them.
+func (c *cli) writeExplained(ctx context.Context, w io.Writer, caches []api.Cache) {
+	for i := range caches {
+		c.explainDead(ctx, &caches[i])
+	}
+	writeCaches(w, caches)
 }
 
 // explainDead adds a row and its failure to the status of a cache with dead letters, and the command that lists all of them.
@@ -280,7 +284,7 @@ func (c *cli) cacheWait() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.show(cache, func(w io.Writer) { writeCaches(w, []api.Cache{cache}) })
+			return c.show(cache, func(w io.Writer) { c.writeExplained(cmd.Context(), w, []api.Cache{cache}) })
 		},
 	}
 
@@ -310,7 +314,7 @@ func (c *cli) awaitAllCaches(ctx context.Context, within time.Duration) error {
 	if direct != nil {
 		return direct
 	}
-	return c.show(all, func(w io.Writer) { writeCaches(w, all.Caches) })
+	return c.show(all, func(w io.Writer) { c.writeExplained(ctx, w, all.Caches) })
 }
 
 // awaitCache waits until a cache is current as of the time at which the wait began, and says what it waits for.
