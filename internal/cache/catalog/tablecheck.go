@@ -254,6 +254,12 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 			found.Need = fsm.CauseReactivated
 		}
 	}
+
+	seeksNoOrphans := found.Need == "" || found.KeepsRows
+	if seeksNoOrphans && c.mayHaveMisread(record.Name, spec, was, is) {
+		found.Need, found.KeepsRows = causeReordered, false
+	}
+
 	found.Inactive = inactive
 	return found, nil
 }
