@@ -130,7 +130,8 @@ func (f *fleet) badRelease(name string) *release {
 	faults, within := []string{crashes, exits, dies, hangs, freezes, neverReady, neverStarts, diesEarly}, minReady
 	switch {
 	case f.oneIn(3):
-		hosts := uint64(1)<<f.IntN(len(f.slots)) | uint64(1)<<f.IntN(len(f.slots))
+		first, second := f.IntN(len(f.slots)), f.IntN(len(f.slots))
+		hosts := uint64(1)<<first | uint64(1)<<second
 		return &release{name: name, does: pick(f.world, faults...), after: 1 + f.IntN(within-1), onlyOn: hosts}
 	case f.hasCanary() && f.oneIn(6):
 		return &release{name: name, does: failsCheck, slips: true}
