@@ -18,7 +18,7 @@ var (
 		ExecStart KillMode LimitNOFILE LoadCredential LockPersonality MemoryDenyWriteExecute NotifyAccess PrivateDevices ProtectClock
 		ProtectControlGroups ProtectHome ProtectHostname ProtectKernelLogs ProtectKernelModules ProtectKernelTunables ProtectProc
 		ProtectSystem Restart RestartPreventExitStatus RestartSec RestrictAddressFamilies RestrictNamespaces RestrictRealtime
-		RuntimeDirectory StateDirectory StateDirectoryMode SuccessExitStatus SupplementaryGroups SystemCallArchitectures
+		RuntimeDirectory StartLimitIntervalSec StateDirectory StateDirectoryMode SuccessExitStatus SupplementaryGroups SystemCallArchitectures
 		SystemCallFilter SetCredential TimeoutStartSec TimeoutStopSec Type UMask WantedBy Wants`)
 )
 

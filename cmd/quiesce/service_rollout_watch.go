@@ -130,7 +130,7 @@ func (f *rolloutWatched) followPath(parent context.Context, c *cli, path, id str
 // hasSuspectsInCanary reports whether the canary of a step is larger than the rollout has asked for.
 func hasSuspectsInCanary(p api.Rollout, step api.RolloutStep) bool {
 	asked := int(p.Canary) + (len(step.Targets)*int(p.CanaryPercent)+99)/100
-	return step.Canary > asked
+	return asked > 0 && step.Canary > asked
 }
 
 // warnOfEmptySteps names the services for which a restart has succeeded only because they are down.
