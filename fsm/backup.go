@@ -35,8 +35,9 @@ const (
 	backupFormat       = "QUIESCE BACKUP 1\n"
 	backupFormatPrefix = "QUIESCE BACKUP "
 	backupLineMax      = 4 << 10
-	// backupLevel rises when rows gain a field, because an older version would drop that field unnoticed.
-	backupLevel = 9
+	// backupLevel is not Level, and must not rise with it: the former release could then restore no backup from before an upgrade
+	// is finished. It refuses a later one if a row has a field that it does not know.
+	backupLevel = 8
 )
 
 // Origin describes which cluster a backup is of and when it was taken. The state knows neither.

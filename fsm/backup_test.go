@@ -93,12 +93,20 @@ func TestBackup_CauseOfABrokenStreamIsTold(t *testing.T) {
 	}
 }
 
+func TestBackup_OfAnUnfinishedUpgradeHasTheLevelThatReleasesRestore(t *testing.T) {
+	t.Parallel()
+	const released = 8
+	if got := New().BackupHeader(Origin{NodeLevel: Level - 1}).Level; got != released {
+		t.Errorf("got the level %d, want %d, or the former release would refuse the backup", got, released)
+	}
+}
+
 func TestBackup_OfANewerVersionIsRefused(t *testing.T) {
 	t.Parallel()
 	whole := backupOf(t, New())
 	for from, to := range map[string]string{
 		"BACKUP 1":     "BACKUP 2",
-		`"level":9`:    `"level":10`,
+		`"level":8`:    `"level":9`,
 		`"sections":2`: `"sections":92`,
 	} {
 		newer := bytes.Replace(whole, []byte(from), []byte(to), 1)

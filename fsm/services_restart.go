@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// A restart counts instances, and never asks which one replaces which. This file has its rules, and package fsm/simulation checks
-// what they achieve.
+// A restart counts instances, and never succeeds on a guess about which one replaces which. This file has its rules, and package
+// fsm/simulation checks what they achieve.
 //
 //  1. An instance is outdated if it has started before the rollout reached its service or, if the rollout names a release, if it
 //     reports another one. Every other instance is new.
