@@ -258,6 +258,7 @@ func TestOrder_EventsOfApplicationsLeaveTheirTokensInGuards(t *testing.T) {
 // The table changes after the read without an event, so the key shows whether the row was read again.
 func TestDeliverRead_WritesWhatWasReadUnlessSomethingNewerMayBeCached(t *testing.T) {
 	t.Parallel()
+	ttlMillis := int64(60_000) // rises with each attempt, because the same declaration would be no change
 	for name, c := range map[string]struct {
 		meanwhile func(*testing.T, *world, *outbox.Task)
 		want      string
@@ -271,7 +272,8 @@ func TestDeliverRead_WritesWhatWasReadUnlessSomethingNewerMayBeCached(t *testing
 		}, value(1, "newer", 2)},
 		"the mapping changes": {func(t *testing.T, w *world, task *outbox.Task) {
 			spec := w.spec()
-			spec.Way, spec.TTLMillis = mapping.WayBinlog, 60_000
+			ttlMillis++
+			spec.Way, spec.TTLMillis = mapping.WayBinlog, ttlMillis
 			w.putMapping(t, mappingName, spec)
 			w.deliverNow(t, task, row(2))
 		}, value(1, "newer", 2)},
