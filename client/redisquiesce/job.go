@@ -16,15 +16,14 @@ const (
 
 // job leases, loads and stores a batch of keys. It has the context values of its owner, which is the caller that started it.
 type job struct {
+	mode
 	cache      *Cache
 	id         string // of its leases
 	tasks      []*task
 	loadBatch  batchLoader // may be nil
 	began      time.Time
 	waitUntil  time.Time // for the leases of others
-	shared     bool      // other callers may join it
 	needsExtra bool      // it runs only with a slot of the extra loads
-	inline     bool      // it runs in its owner's goroutine, and ends with the owner's context
 	silence    error     // of Redis during its owner's lookup, or nil
 
 	values      *detached             // nil if it is inline
@@ -77,18 +76,11 @@ func (r *reader) newJob(ctx context.Context, batch []*lookup) *job {
 		j.silence = first.err
 	}
 
-	// If loads that have a slot waited for other jobs, which may need a slot, all of them could wait for each other.
-	alone := r.alone || first.neverCached || r.cache.hasSlot(ctx) && !first.needsRefresh()
-	if alone {
+	j.mode = modeOf(first, circumstances{keys: len(batch), hasBatchLoader: r.loadBatch != nil, isImpatient: r.alone,
+		hasSlot: r.cache.hasSlot(ctx), isClosed: r.cache.life.Err() != nil})
+	if j.alone {
 		j.waitUntil = j.began
 	}
-
-	// Batches share loads through leases, whose waits have a limit. Only AllowStale must do so without Redis too.
-	isSingle := len(batch) == 1 && r.loadBatch == nil
-	j.shared = !alone && (isSingle || first.allowStale > 0 && first.skipsRedis())
-
-	// A batch loader is a closure of its request, so it must not outlive the call. GetMany also works after Close.
-	j.inline = r.loadBatch != nil || alone && !first.needsRefresh() || first.ofGetMany && r.cache.life.Err() != nil
 	return j
 }
 
