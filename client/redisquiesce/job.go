@@ -32,9 +32,9 @@ type job struct {
 	redisSilent bool                  // callers read it when the job is done
 	outage      error                 // of its latest load
 
-	// These contexts are signals, which the functions below give.
-	done, private, leasingStopped      context.Context
-	markDone, markPrivate, stopLeasing context.CancelFunc
+	// These contexts are signals, which the functions below give. Only its owner waits for an exclusive job, which is private or abandoned.
+	done, private, exclusive, leasingStopped          context.Context
+	markDone, markPrivate, markExclusive, stopLeasing context.CancelFunc
 
 	// These are guarded by Cache.mu.
 	callers   int
@@ -60,6 +60,7 @@ func (c *Cache) newJob() *job {
 	j := &job{cache: c, id: newLeaseID(), began: time.Now(), waitUntil: time.Now().Add(c.o.wait)}
 	j.done, j.markDone = context.WithCancel(context.Background())
 	j.private, j.markPrivate = context.WithCancel(context.Background())
+	j.exclusive, j.markExclusive = context.WithCancel(j.private)
 	j.leasingStopped, j.stopLeasing = context.WithCancel(context.Background())
 	return j
 }
@@ -204,9 +205,7 @@ func (j *job) finish() {
 	j.unshare(j.tasks)
 	j.cache.mu.Lock()
 	defer j.cache.mu.Unlock()
-	if j.extra {
-		j.cache.extra.end(j.outage)
-	}
+	j.freeExtraSlot(j.outage)
 	j.markDone()
 }
 
@@ -221,7 +220,7 @@ func (j *job) leave(isOwner bool) {
 	j.callers--
 
 	// A load that takes longer than its callers wait would never be stored, so it goes on as an extra load.
-	wouldBeWasted := j.callers == 0 && !j.extra && len(j.leased) > 0 && j.private.Err() == nil
+	wouldBeWasted := j.callers == 0 && !j.extra && len(j.leased) > 0 && j.exclusive.Err() == nil
 	if wouldBeWasted && j.leased[0].mayOutliveCaller() && j.cache.extra.begin() {
 		grace := max(graceMin, graceFactor*time.Since(j.began), graceFactor*j.leased[0].usage.loadTime())
 		j.extra = true

@@ -230,7 +230,10 @@ func (j *job) load(ctx context.Context, tasks []*task, count *atomic.Uint64) boo
 		began, usage := time.Now(), part[0].usage
 		count.Add(1)
 		usage.loads.Add(uint64(len(part)))
+		key := part[0].key
+		overdue := time.AfterFunc(j.cache.o.load+overdueAfter, func() { j.abandon(key) })
 		entries, err := j.cache.loadAll(ctx, requestsOf(part), load)
+		overdue.Stop()
 		if j.loadBatch == nil {
 			usage.lastLoad.Store(int64(time.Since(began)))
 		}
@@ -322,10 +325,11 @@ func (j *job) loadDirectly(ctx context.Context) {
 	if !c.hasSlot(ctx) && !c.bypasses(ctx) {
 		select {
 		case c.direct <- struct{}{}:
-			// The slots protect MySQL from more connections, and a transaction has its connection already.
+			// The slots protect MySQL from more connections, and a transaction has its connection already. An abandoned load
+			// may never end.
 			free := sync.OnceFunc(func() { <-c.direct })
 			defer free()
-			defer context.AfterFunc(j.private, free)()
+			defer context.AfterFunc(j.exclusive, free)()
 		case <-ctx.Done():
 		}
 		if j.outage = context.Cause(ctx); j.outage != nil {

@@ -271,9 +271,9 @@ func (r *reader) await(ctx context.Context, batch []*lookup) error {
 
 // take waits for the result of a task, and serves a lookup with it if it may.
 func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) error {
-	var turnedPrivate <-chan struct{}
+	var turnedExclusive <-chan struct{}
 	if !isOwner {
-		turnedPrivate = t.job.private.Done()
+		turnedExclusive = t.job.exclusive.Done()
 	}
 
 	// Two loaders of a cycle may have joined each other's jobs. A load of its own lets one of them notice that.
@@ -284,7 +284,7 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 
 	select {
 	case <-t.job.done.Done():
-	case <-turnedPrivate:
+	case <-turnedExclusive:
 	case <-maybeCycle:
 		r.alone = true
 	case <-ctx.Done():
