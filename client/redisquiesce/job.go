@@ -33,8 +33,8 @@ type job struct {
 	outage      error                 // of its latest load
 
 	// These contexts are signals, which the functions below give. Only its owner waits for an exclusive job, which is private or abandoned.
-	done, private, exclusive, leasingStopped          context.Context
-	markDone, markPrivate, markExclusive, stopLeasing context.CancelFunc
+	done, overtaken, private, exclusive, leasingStopped              context.Context
+	markDone, markOvertaken, markPrivate, markExclusive, stopLeasing context.CancelFunc
 
 	// These are guarded by Cache.mu.
 	callers   int
@@ -51,7 +51,9 @@ type task struct {
 	next   step
 	waiter waiter
 	result result
+	rival  *task // its copy in the job's rival, or nil
 
+	hasWaited    bool      // Redis has told it to wait for another reader
 	leasedAt     time.Time // when it asked for the lease that it has got, or zero
 	needsPrimary bool      // see FromPrimary
 }
@@ -59,6 +61,7 @@ type task struct {
 func (c *Cache) newJob() *job {
 	j := &job{cache: c, id: newLeaseID(), began: time.Now(), waitUntil: time.Now().Add(c.o.wait)}
 	j.done, j.markDone = context.WithCancel(context.Background())
+	j.overtaken, j.markOvertaken = context.WithCancel(context.Background())
 	j.private, j.markPrivate = context.WithCancel(context.Background())
 	j.exclusive, j.markExclusive = context.WithCancel(j.private)
 	j.leasingStopped, j.stopLeasing = context.WithCancel(context.Background())
@@ -243,9 +246,12 @@ func (j *job) cancelIfUnwanted() {
 // makePrivate is called when the loader begins to read in its owner's transaction. Nobody else may have the result, so nobody should
 // wait for it, here or in another process.
 func (j *job) makePrivate() {
-	j.unshare(j.tasks)
+	j.cache.mu.Lock()
+	j.unshareLocked(j.tasks)
+	j.markPrivate() // under the lock, so that no rival cancels the query that follows
+	j.cache.mu.Unlock()
+
 	j.releaseLeases(ended, func(string) bool { return true })
-	j.markPrivate()
 }
 
 // unshare prevents further callers from joining some tasks.

@@ -60,11 +60,14 @@ func (j *job) run(ctx context.Context) {
 		if len(j.at(stepLease)) == 0 || time.Now().After(j.waitUntil) {
 			break
 		}
-
-		// The pause grows with the wait, so that it adds little to a load of any length.
-		_ = pause(leasing, pollMin+rand.N(min(pollMax, 1+time.Since(j.began)/pollPart))) // the loop looks at the context
+		_ = j.pauseBeforePoll(leasing) // the loop looks at the context
 	}
 	j.loadDirectly(ctx)
+}
+
+// pauseBeforePoll grows with the wait, so that it adds little to a load of any length.
+func (j *job) pauseBeforePoll(ctx context.Context) error {
+	return pause(ctx, pollMin+rand.N(min(pollMax, 1+time.Since(j.began)/pollPart)))
 }
 
 func requestsOf(tasks []*task) []request {
@@ -107,6 +110,7 @@ func (j *job) lease(ctx context.Context, isFirst bool) (mayHaveArrived bool) {
 			a := answers[2*i]
 			handed, wasHanded := t.waiter.update(answers[2*i+1].queue, t.leaseID(j.id), sentAt)
 			mayHaveArrived = mayHaveArrived || a.word == wordBehind || a.word == wordLease
+			t.hasWaited = t.hasWaited || a.word == wordWait || a.word == wordBehind
 
 			switch {
 			case a.word == wordHit:
@@ -321,6 +325,9 @@ func (j *job) loadDirectly(ctx context.Context) {
 		j.outage = context.Canceled
 		return
 	}
+
+	ctx, stopRival := j.startRival(ctx, tasks)
+	defer stopRival()
 
 	if !c.hasSlot(ctx) && !c.bypasses(ctx) {
 		select {
