@@ -241,6 +241,33 @@ func TestTyped_FindsAForgottenTableAndIsNotFooledByChanges(t *testing.T) {
 	}
 }
 
+func TestTyped_CheckLeavesOutIgnoredColumns(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	b := w.blog(nodes.Config())
+	nodes.Shell().Must(t, "quiesce cache adopt articles --key 'article:{slug}' --ignore-changes likes")
+	articles := b.articles("article:{slug}", 1)
+	readUntil := func(what string, isReached func() bool) {
+		harness.Until(t, what, func() bool {
+			_, err := articles.Get(t.Context(), "lamp")
+			must(t, err)
+			return isReached()
+		})
+	}
+	readUntil("a hit", func() bool { return b.cache.Stats().Hits > 0 })
+
+	b.exec("UPDATE articles SET likes = 77")
+	readUntil("a check after the change", func() bool { return b.metric("cache_checks") >= 2 })
+	if n := b.metric("cache_differences"); n != 0 {
+		t.Fatalf("an ignored column has caused %d differences, want none:\n%s", n, b.log)
+	}
+
+	b.exec("UPDATE authors SET name = 'Grace'")
+	readUntil("the uncovered change to be found", func() bool { return strings.Contains(b.log.String(), "field=Author.Name") })
+}
+
 func (b *blog) barrier() {
 	b.Helper()
 	harness.Eventually(b, patient, "a barrier", func() error { return b.app.Barrier(b.Context()) })
