@@ -90,6 +90,9 @@
 //	   (TestNested_ValueIsInvalidatedWithEverythingThatItsLoaderHasRead)
 //	C11 [InMemory] returns only what Redis had at some time after the call. (TestInMemory_ReadAfterAnInvalidationIsNeverStale)
 //
+// read.go describes the steps of every read. A value that changes faster than it can be loaded is never stored, so its loader hands it
+// over to the waiters of other processes, as handover.go describes.
+//
 // If your loads read from replicas, check [FromPrimary] first: a lagging replica returns the old value, and the lease
 // is valid. The cluster's repeated removal ends such values, so leave
 // repeat_after_ms on.

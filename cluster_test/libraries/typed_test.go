@@ -200,6 +200,32 @@ func TestTyped_SaysWhenNothingKeepsItRightAndItsAdviceWorks(t *testing.T) {
 	}
 }
 
+func TestTyped_WarnsOnceBeforeTheFirstApplyAndNamesTablesAfterwards(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	b := w.blog(nodes.Config())
+	articles := b.articles("article:{slug}", 0)
+	loadUntil := func(text string) {
+		harness.Until(t, "the log to say: "+text, func() bool {
+			must(t, b.cache.Invalidate(t.Context(), "article:lamp"))
+			_, err := articles.Get(t.Context(), "lamp")
+			must(t, err)
+			return strings.Contains(b.log.String(), text)
+		})
+	}
+
+	loadUntil("nothing keeps")
+	loadUntil("stops trusting its hits")
+	if n := len(regexp.MustCompile("level=WARN.*template=").FindAllString(b.log.String(), -1)); n != 1 {
+		t.Errorf("the cache has logged %d warnings, want 1:\n%s", n, b.log)
+	}
+
+	nodes.Shell().Must(t, "quiesce cache adopt articles --key 'article:{slug}'")
+	loadUntil("table=authors")
+}
+
 func TestTyped_FindsAForgottenTableAndIsNotFooledByChanges(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
