@@ -56,8 +56,6 @@ type freshness struct {
 	why       string   // what to log if asOfMs is too old
 	isMissing bool     // one of the templates has no watermark
 	unbounded bool     // the cluster is too old for watermarks
-
-	trustedSince time.Time // from then on, the watermark has been young enough without a break
 }
 
 // cover is one template of an adopted cache.
@@ -171,10 +169,6 @@ func (b *bound) freshnessOf(covers map[string][]cover, k clock) freshness {
 
 // announce makes a freshness the present one, and logs if it changes the stance.
 func (b *bound) announce(v freshness, unconfirmedMs int64) {
-	v.trustedSince = time.Now()
-	if former := b.freshness.Load(); b.ageSeconds() <= b.maxStale.Seconds() && former.sinceMs == v.sinceMs {
-		v.trustedSince = former.trustedSince
-	}
 	b.freshness.Store(&v)
 
 	now, why := trusting, v.why

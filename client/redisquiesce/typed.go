@@ -75,9 +75,6 @@ func NewTyped[K comparable, V any](cache *Cache, template string, ttl time.Durat
 	for _, text := range append([]string{template}, t.o.dependsOn...) {
 		cache.templates.Store(text, keytemplate.Prefix(text))
 	}
-	if t.o.allowStale > 0 {
-		cache.memory.PingEvery(t.o.allowStale / pingPart)
-	}
 	t.bound = cache.newBound(template, t.o)
 
 	if app := cache.app; app != nil {

@@ -155,6 +155,28 @@ func (s *RedisServer) Do(args ...any) any {
 	return reply
 }
 
+// KeepWriting keeps the server busy with large pipelines that write keys with a prefix, until the returned function is called.
+func (s *RedisServer) KeepWriting(prefix string) (stop func()) {
+	const writers, keysAtOnce = 4, 3_000
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	for range writers {
+		running.Go(func() {
+			for ctx.Err() == nil {
+				pipe := s.Client.Pipeline()
+				for i := range keysAtOnce {
+					pipe.Set(ctx, fmt.Sprint(prefix, i), "x", 0)
+				}
+				_, _ = pipe.Exec(ctx) // the writes are only noise
+			}
+		})
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
 // Info returns one field of INFO.
 func (s *RedisServer) Info(section, field string) string {
 	text, err := s.Client.Info(context.Background(), section).Result()
