@@ -30,6 +30,7 @@ type bound struct {
 
 	freshness atomic.Pointer[freshness] // nil before the first read of the watermarks
 	announced stance                    // guarded by watcher.mu
+	advised   string                    // the last denial that was logged; guarded by watcher.mu
 
 	createdAt    time.Time
 	isUndeclared atomic.Bool // the log has said that the cluster knows none of its keys
@@ -54,6 +55,7 @@ type freshness struct {
 	asOfMs    int64    // the oldest watermark of the caches on which the template rests, or 0
 	sinceMs   int64    // the latest time at which one of those caches began to cover it
 	why       string   // what to log if asOfMs is too old
+	denial    string   // why, if Redis has denied the read of the watermarks
 	isMissing bool     // one of the templates has no watermark
 	unbounded bool     // the cluster is too old for watermarks
 }
@@ -184,11 +186,16 @@ func (b *bound) announce(v freshness, unconfirmedMs int64) {
 
 	// A typed cache asks the cluster about its keys when it starts, and the response explains a missing watermark better.
 	awaitsCluster := v.isMissing && b.cache.app != nil && time.Since(b.createdAt) < declarationsWithin
-	if now == b.announced || awaitsCluster {
+
+	// An account that has followed one advice may need another, and a strict cache sends nothing else that could be denied.
+	hasNewAdvice := now == distrusting && v.denial != "" && v.denial != b.advised
+	isNews := now != b.announced || hasNewAdvice
+	if !isNews || awaitsCluster {
 		return
 	}
 
 	b.announced = now
+	b.advised = v.denial
 	switch log := b.cache.o.log.With("template", b.template); now {
 	case trusting:
 		b.isUndeclared.Store(false)
