@@ -20,6 +20,8 @@ import (
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
+const categories = "+@read +@write +@scripting +@connection"
+
 // deployment is one Redis, or a Redis Cluster.
 type deployment struct {
 	servers []*services.RedisServer
@@ -45,7 +47,18 @@ func (d deployment) do(command string) {
 	}
 }
 
+func TestACL_AdviceOfTheLogTurnsTheCacheOn(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	d := deployment{[]*services.RedisServer{server}, []string{server.Addr}}
+	d.do("ACL SETUSER app on >secret ~* " + categories)
+	if taken := followAdvice(t, d, "app"); len(taken) != 1 || !strings.Contains(taken[0], "+time") {
+		t.Errorf("the advice is %q, want one with +time", taken)
+	}
+}
+
 func TestACL_AccountOfTheManualAndEachAdviceWork(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	server := services.OwnRedis(t)
 	checkAccounts(t, deployment{[]*services.RedisServer{server}, []string{server.Addr}})
@@ -61,7 +74,6 @@ func TestACL_AccountOfTheManualAndEachAdviceWorkOnARedisCluster(t *testing.T) {
 func checkAccounts(t *testing.T, d deployment) {
 	manual, err := os.ReadFile("../../../docs/typed.md")
 	must(t, err)
-	const categories = "+@read +@write +@scripting +@connection"
 
 	// An account that lacks a key and a command needs one advice for each.
 	for name, c := range map[string]struct {
