@@ -155,19 +155,15 @@ func (s *RedisServer) Do(args ...any) any {
 	return reply
 }
 
-// KeepWriting keeps the server busy with large pipelines that write keys with a prefix, until the returned function is called.
-func (s *RedisServer) KeepWriting(prefix string) (stop func()) {
-	const writers, keysAtOnce = 4, 3_000
+// KeepBusy makes the server's main thread run slow commands of other clients, until the returned function is called. They take no
+// CPU time.
+func (s *RedisServer) KeepBusy() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	for range writers {
+	for range 4 {
 		running.Go(func() {
 			for ctx.Err() == nil {
-				pipe := s.Client.Pipeline()
-				for i := range keysAtOnce {
-					pipe.Set(ctx, fmt.Sprint(prefix, i), "x", 0)
-				}
-				_, _ = pipe.Exec(ctx) // the writes are only noise
+				s.Client.Do(ctx, "DEBUG", "SLEEP", 0.001)
 			}
 		})
 	}

@@ -154,11 +154,15 @@ func TestInMemory_IsNeverStaleWithIOThreads(t *testing.T) {
 	server := services.OwnRedis(t, "--io-threads", "4")
 	m := newRemembering(t, redis.NewClient(&redis.Options{Addr: server.Addr}))
 	writer := newCache(t, server.Client)
-	defer server.KeepWriting("n:other:")()
+	keys := []string{"n:1"}
+	for i := range 99 {
+		keys = append(keys, fmt.Sprint("n:other:", i))
+	}
+	defer server.KeepBusy()()
 
-	for range 300 {
+	for range 100 {
 		want := m.value.Add(1)
-		must(t, writer.Invalidate(t.Context(), "n:1"))
+		must(t, writer.Invalidate(t.Context(), keys...))
 		wantCounter(t, m.numbers, want, "after the invalidation")
 		wantCounter(t, m.numbers, want, "after the fill")
 	}
