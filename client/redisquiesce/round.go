@@ -2,6 +2,7 @@ package redisquiesce
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"time"
 
@@ -188,6 +189,7 @@ func (c *Cache) send(values context.Context, l *lane, r *round, key string, gath
 	})
 
 	gather()
+	runtime.Gosched() // readers that are ready to run join this round too
 	sentAt := l.seal(r)
 	answers := c.getSome(sending, r.places)
 
