@@ -53,7 +53,15 @@ func (c *Cache) openMemory() {
 	}
 }
 
-func weigh(k itemKey, i item) uint32 { return uint32(itemOverheadBytes + len(k.key) + cap(i.value)) }
+// weigh counts whole pages for a large value, as Go allocates it. The capacity of a value from go-redis does not show that.
+func weigh(k itemKey, i item) uint32 {
+	const smallAllocationMax, pageBytes = 32 << 10, 8 << 10
+	size := cap(i.value)
+	if size > smallAllocationMax {
+		size = (size + pageBytes - 1) / pageBytes * pageBytes
+	}
+	return uint32(itemOverheadBytes + len(k.key) + size)
+}
 
 // keep replaces the item of a key, or removes it if the new one is too large.
 func (m *memory) keep(k itemKey, i item) {
