@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/client/internal/tracking"
 )
 
 const (
@@ -66,14 +67,10 @@ type Cache struct {
 	lastTook atomic.Int64 // the time.Duration of the last answer
 	probing  atomic.Bool
 
-	hasAnswered atomic.Bool // a command has succeeded, so a cluster client knows its slots
-	lane        lane        // of a single server
-	lanes       sync.Map    // of a Redis Cluster, by address
-
-	disabled    bool     // every read calls its loader
-	memory      *memory  // nil without InMemory
-	innerBounds sync.Map // see boundFor
-	templates   sync.Map // of its typed caches and their dependencies, each with the prefix of its keys
+	disabled    bool            // every read calls its loader
+	memory      *tracking.Store // nil without InMemory
+	innerBounds sync.Map        // see boundFor
+	templates   sync.Map        // of its typed caches and their dependencies, each with the prefix of its keys
 
 	cachesLocally bool // see mayCacheLocally
 	watcher       watcher
@@ -103,7 +100,7 @@ type CacheStats struct {
 
 	MemoryHits   uint64 // the part of Hits that came from the memory of the process
 	MemoryBytes  uint64 // in use now
-	MemoryResets uint64 // always 0, because the memory is never emptied
+	MemoryResets uint64 // how often the memory was emptied, because a tracking connection ended or Redis was flushed
 }
 
 type counts struct{ hits, loads, direct, fills, refused, errors, stale, memoryHits atomic.Uint64 }
@@ -182,7 +179,7 @@ func (c *Cache) Stats() CacheStats {
 	}
 	c.mu.Unlock()
 	return CacheStats{Waiting: waiting, Hits: n.hits.Load(), Loads: n.loads.Load(), Direct: n.direct.Load(), Fills: n.fills.Load(), Refused: n.refused.Load(),
-		Errors: n.errors.Load(), Stale: n.stale.Load(), MemoryHits: n.memoryHits.Load(), MemoryBytes: c.memory.bytes()}
+		Errors: n.errors.Load(), Stale: n.stale.Load(), MemoryHits: n.memoryHits.Load(), MemoryBytes: c.memory.Bytes(), MemoryResets: c.memory.Resets()}
 }
 
 // Fetch returns the value of a key from Redis. If there is none, it calls load and caches the result for ttl.

@@ -4,7 +4,6 @@ import (
 	"context"
 	_ "embed"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -124,9 +123,6 @@ func (u *unconfirmed) send(within time.Duration, caches ...string) bool {
 	}
 	now := time.Now()
 	u.refusedSince.Store(&now)
-	if isDenied(err) {
-		err = fmt.Errorf("%w; %s", err, aclAdvice(u.rdb, err, keyRuleOf(api.WatermarksKey)))
-	}
-	u.log.Warn("Redis refuses the note that warns strict caches of a failed barrier", "error", err)
+	u.log.Warn("Redis refuses the note that warns strict caches of a failed barrier; the account needs ~qg:* "+aclCommands, "error", err)
 	return false
 }
