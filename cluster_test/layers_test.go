@@ -122,10 +122,10 @@ var house = map[string]room{
 	"client/bootclock":        {},
 	"client/ginquiesce":       {own: []string{"client"}, outside: []string{gin}},
 	"client/breaker":          {own: []string{"client"}, outside: []string{gobreaker}},
-	"client/grpcquiesce":      {own: []string{"client"}, outside: []string{grpcGo}},                                                                                                                                                 // a module of its own
-	"quiescetest":             {own: []string{"internal/cache/health", "internal/leader", "internal/mapping", "client/api", "fsm", "httpapi"}},                                                                                      // for tests only: the HTTP API and the state machine
-	"client/fence":            {own: []string{"client/internal/mysqlerr"}},                                                                                                                                                          // applications that guard rows with it import only database/sql
-	"client/redisquiesce":     {own: []string{"client/internal/tracking", "client/internal/statement", "client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis}}, // shares the types of tokens and refusals
+	"client/grpcquiesce":      {own: []string{"client"}, outside: []string{grpcGo}},                                                                                                                                                     // a module of its own
+	"quiescetest":             {own: []string{"internal/cache/health", "internal/leader", "internal/mapping", "client/api", "fsm", "httpapi"}},                                                                                          // for tests only: the HTTP API and the state machine
+	"client/fence":            {own: []string{"client/internal/mysqlerr"}},                                                                                                                                                              // applications that guard rows with it import only database/sql
+	"client/redisquiesce":     {own: []string{"client/internal/statement", "client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis, "github.com/maypok86/otter/v2"}}, // shares the types of tokens and refusals
 
 	"internal/cache/removal":    {own: []string{"client/api", "internal/mapping", "internal/text"}}, // only a client of the API
 	"internal/cache/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},
@@ -210,7 +210,6 @@ var house = map[string]room{
 		outside: []string{mysqlGo, goRedis}},
 
 	"client/internal/statement":   {},
-	"client/internal/tracking":    {outside: []string{goRedis, "github.com/maypok86/otter/v2"}},
 	"client/internal/mysqlerr":    {},
 	"client/internal/keytemplate": {outside: []string{xNorm}},
 	"client/internal/codec":       {outside: []string{"google.golang.org/protobuf/encoding/protowire"}},

@@ -21,7 +21,7 @@ readonly MATRIX='mariadb-10.11 redis-7
 mariadb-11.8 redis-8
 mysql valkey
 mysql-8.0 redis-7
-mysql-8.4 redis-8' # see unpack in packages.sh
+mysql-8.4 redis-8 --io-threads 4' # see unpack in packages.sh; further words are options of Redis
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
 readonly SLOWEST=(./cluster_test ./cluster_test/{ordinary,lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/replica/...
 	./httpapi ./internal/mysql ./internal/reaper)
@@ -93,7 +93,7 @@ run_long_suite() {
 
 # start_servers starts the pairs in the background, because some may have to be downloaded first.
 start_servers() {
-	local database cache
+	local database cache options
 	step "servers"
 	mkdir "$RUN/servers"
 	if [[ $MODE == quick || $MODE == extras ]]; then
@@ -108,9 +108,9 @@ start_servers() {
 		done
 		return
 	fi
-	while read -r database cache; do
+	while read -r database cache options; do
 		[[ -z ${QUIESCE_STORES:-} || ,$QUIESCE_STORES, == *,$database,* ]] || continue
-		start_unpacked "$database" "$cache" &
+		start_unpacked "$database" "$cache" "$options" &
 		STARTING+=($!)
 	done <<<"$MATRIX"
 	((${#STARTING[@]})) || die $EXIT_USAGE "choose the servers from $(cut -d ' ' -f 1 <<<"$MATRIX" | paste -sd , -), not $QUIESCE_STORES."
@@ -118,6 +118,11 @@ start_servers() {
 
 start_unpacked() {
 	MYSQLD=$(unpacked "$1") && REDIS_SERVER=$(unpacked "$2") || return 1
+	if [[ -n $3 ]]; then # a launcher gives the options to the servers that tests start themselves, too
+		printf '#!/usr/bin/env bash\nexec %q "$@" %s\n' "$REDIS_SERVER" "$3" >"$RUN/redis-for-$1"
+		REDIS_SERVER=$RUN/redis-for-$1
+		chmod +x "$REDIS_SERVER"
+	fi
 	unset QUIESCE_DATABASE
 	export MYSQLD REDIS_SERVER
 	exec "$REPOSITORY/scripts/services.sh" up "$RUN/servers/$1"

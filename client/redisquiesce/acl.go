@@ -2,6 +2,7 @@ package redisquiesce
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,18 +19,34 @@ func isDenied(err error) bool {
 	return redis.HasErrorPrefix(err, "NOPERM") || slices.ContainsFunc(aclRefusals, func(text string) bool { return strings.Contains(err.Error(), text) })
 }
 
+// deniesCommand matches the errors that are about a command. Redis has the same code for those that are about a key.
+var deniesCommand = regexp.MustCompile(`no permissions to run|can't run this command`)
+
 // withACLAdvice adds the rules that the account needs to an error, if Redis has denied a command for a key or a template.
 func (c *Cache) withACLAdvice(err error, key string) error {
 	if !isDenied(err) {
 		return err
 	}
 
-	rules := []string{keyRuleOf(key), "~" + guardPrefixDefault + "*", "~" + c.o.guardPrefix + "*"}
+	keyRules := []string{keyRuleOf(key), "~" + guardPrefixDefault + "*", "~" + c.o.guardPrefix + "*"}
 	for template := range c.templates.Range {
-		rules = append(rules, keyRuleOf(template.(string)))
+		keyRules = append(keyRules, keyRuleOf(template.(string)))
 	}
-	slices.Sort(rules)
-	return fmt.Errorf("%w; allow the cache with ACL SETUSER NAME %s %s", err, strings.Join(slices.Compact(rules), " "), aclCommands)
+	slices.Sort(keyRules)
+	return fmt.Errorf("%w; %s", err, aclAdvice(c.client, err, slices.Compact(keyRules)...))
+}
+
+// aclAdvice returns the command that ends a denial. It has patterns only if a key was denied, because Redis refuses to add one to an
+// account that has all keys.
+func aclAdvice(rdb redis.UniversalClient, denial error, keyRules ...string) string {
+	where, rules := "", aclCommands
+	if _, isCluster := rdb.(*redis.ClusterClient); isCluster {
+		where, rules = " on each node", rules+" +cluster|slots"
+	}
+	if !deniesCommand.MatchString(denial.Error()) {
+		rules = strings.Join(keyRules, " ") + " " + rules
+	}
+	return "allow the cache" + where + " with ACL SETUSER NAME " + rules
 }
 
 // keyRuleOf returns a rule such as ~post:* for a key or a template.

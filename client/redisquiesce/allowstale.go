@@ -3,14 +3,10 @@ package redisquiesce
 import "time"
 
 // A cache with AllowStale remembers each result with the time at which it was last known to be current, and returns it until that time
-// is too long ago. Its lookups may use a memory that is behind by a part of the allowed age, so a PING in the background suffices.
-const (
-	lagPart  = 2 // allowStale / lagPart
-	pingPart = 4 // allowStale / pingPart
-)
+// is too long ago. The next read is then an ordinary one.
 
-// AllowStale accepts a value that was still current d ago. Reads then need no round trip to Redis, and a process loads a value at most
-// once in d, however often it is invalidated. The Cache needs [InMemory].
+// AllowStale accepts a value that was still current d ago. A process then asks Redis about a key about once in d, and loads a value
+// at most once in d, however often it is invalidated. The Cache needs [InMemory].
 //
 // The cache gives up reading your own writes, and d adds to [MaxStale]. It cannot be [Strict]. When the loader of another cache reads
 // it, the option has no effect.
@@ -22,23 +18,21 @@ func (c *Cache) recall(req *request) (entry, bool) {
 		return entry{}, false
 	}
 
-	value, found := c.memory.Recall(req.key, req.typed.id, req.calledAt.Add(-req.allowStale))
+	kept, found := c.memory.items.GetIfPresent(itemKey{req.key, req.typed.id})
+	found = found && kept.at.Add(req.allowStale).After(req.calledAt)
 	if found {
 		c.counts.hits.Add(1)
 		req.usage.hits.Add(1)
 		c.counts.memoryHits.Add(1)
 	}
-	return entry{value: value, found: true, hit: true}, found
+	return entry{value: kept.value, found: true, hit: true}, found
 }
 
 func (c *Cache) remember(req *request, e entry) {
 	if req.allowStale > 0 && !e.private && (e.hit || e.ttl > 0) {
-		c.memory.Remember(req.key, req.typed.id, e.value, e.validAt)
+		c.memory.keep(itemKey{req.key, req.typed.id}, item{value: e.value, at: e.validAt})
 	}
 }
-
-// memoryAsOf returns the time up to which the memory must have all invalidations for a request with AllowStale.
-func (req *request) memoryAsOf() time.Time { return req.calledAt.Add(-req.allowStale / lagPart) }
 
 // acceptIfRecent takes a value whose load began within the allowed age, whatever has become of its dependencies. So all instances share
 // one load in that time. It reports whether it has taken the value.

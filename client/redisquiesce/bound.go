@@ -3,6 +3,7 @@ package redisquiesce
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
 	"strings"
@@ -29,6 +30,10 @@ type bound struct {
 
 	freshness atomic.Pointer[freshness] // nil before the first read of the watermarks
 	announced stance                    // guarded by watcher.mu
+	advised   string                    // the last denial that was logged; guarded by watcher.mu
+
+	createdAt    time.Time
+	isUndeclared atomic.Bool // the log has said that the cluster knows none of its keys
 
 	loads      atomic.Uint64 // that the bound has caused
 	staleReads atomic.Uint64
@@ -50,9 +55,9 @@ type freshness struct {
 	asOfMs    int64    // the oldest watermark of the caches on which the template rests, or 0
 	sinceMs   int64    // the latest time at which one of those caches began to cover it
 	why       string   // what to log if asOfMs is too old
+	denial    string   // why, if Redis has denied the read of the watermarks
+	isMissing bool     // one of the templates has no watermark
 	unbounded bool     // the cluster is too old for watermarks
-
-	trustedSince time.Time // from then on, the watermark has been young enough without a break
 }
 
 // cover is one template of an adopted cache.
@@ -66,7 +71,7 @@ func (c *Cache) newBound(template string, o typedOptions) *bound {
 	if c.disabled || o.maxStale == 0 || c.app == nil && !o.boundAsked {
 		return nil
 	}
-	fresh := &bound{cache: c, template: template, dependsOn: o.dependsOn, maxStale: o.maxStale, strict: o.strict}
+	fresh := &bound{cache: c, template: template, dependsOn: o.dependsOn, maxStale: o.maxStale, strict: o.strict, createdAt: time.Now()}
 	b := c.watcher.add(fresh)
 	if b == fresh && c.app != nil {
 		c.app.Gauge("cache_watermark_age_seconds", "Time since a cache was last known to be current.", b.ageSeconds, "template", template)
@@ -133,7 +138,7 @@ func (b *bound) equals(other *bound) bool {
 // freshnessOf takes the covers by their patterns.
 func (b *bound) freshnessOf(covers map[string][]cover, k clock) freshness {
 	missing := func(template string) freshness {
-		return freshness{clock: k, why: fmt.Sprintf("this Redis has no watermark for %s; adopt that key with quiesce apply, "+
+		return freshness{clock: k, isMissing: true, why: fmt.Sprintf("this Redis has no watermark for %s; adopt that key with quiesce apply, "+
 			"and give the client the server and database of the cache's target", template)}
 	}
 	rests := covers[keytemplate.Pattern(b.template)]
@@ -166,10 +171,6 @@ func (b *bound) freshnessOf(covers map[string][]cover, k clock) freshness {
 
 // announce makes a freshness the present one, and logs if it changes the stance.
 func (b *bound) announce(v freshness, unconfirmedMs int64) {
-	v.trustedSince = time.Now()
-	if former := b.freshness.Load(); b.ageSeconds() <= b.maxStale.Seconds() && former.sinceMs == v.sinceMs {
-		v.trustedSince = former.trustedSince
-	}
 	b.freshness.Store(&v)
 
 	now, why := trusting, v.why
@@ -183,16 +184,28 @@ func (b *bound) announce(v freshness, unconfirmedMs int64) {
 		why = "a write may have been answered without a barrier; if this lasts, quiesce cache status shows which cache is behind"
 	}
 
-	if now == b.announced {
+	// A typed cache asks the cluster about its keys when it starts, and the response explains a missing watermark better.
+	awaitsCluster := v.isMissing && b.cache.app != nil && time.Since(b.createdAt) < declarationsWithin
+
+	// An account that has followed one advice may need another, and a strict cache sends nothing else that could be denied.
+	hasNewAdvice := now == distrusting && v.denial != "" && v.denial != b.advised
+	isNews := now != b.announced || hasNewAdvice
+	if !isNews || awaitsCluster {
 		return
 	}
 
 	b.announced = now
+	b.advised = v.denial
 	switch log := b.cache.o.log.With("template", b.template); now {
 	case trusting:
+		b.isUndeclared.Store(false)
 		log.Info("a cache trusts its hits again")
 	case distrusting:
-		log.Warn("a cache stops trusting its hits, and loads more often", "why", why)
+		level := slog.LevelWarn
+		if b.isUndeclared.Load() {
+			level = slog.LevelInfo
+		}
+		log.Log(context.Background(), level, "a cache stops trusting its hits, and loads more often", "why", why)
 	case unbounded:
 		log.Warn("the age of cached values has no bound, because the cluster publishes no watermarks; upgrade its nodes, and finish the upgrade")
 	}

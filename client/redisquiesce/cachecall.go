@@ -24,7 +24,7 @@ type answer struct {
 	n     int64
 	err   error
 	queue *queueState // from the script for waiters
-	local bool        // it comes from the memory of the process
+	local bool        // the memory of the process had this value
 }
 
 // calls returns one call per key, with the same arguments.
@@ -60,10 +60,11 @@ func (c *Cache) get(ctx context.Context, places []place) []answer {
 			c.probe(part[0])
 			return unanswered(len(places), errSlow)
 		}
-		x := exchange{keys: make([]string, len(part)), send: func(ctx context.Context) []answer { return c.getSome(ctx, part) }}
-		for i, p := range part {
-			x.keys[i] = p.key
+		if c.sharesRounds() {
+			answers = append(answers, c.share(ctx, part)...)
+			continue
 		}
+		x := exchange{keys: keysOfPlaces(part), send: func(ctx context.Context) []answer { return c.getSome(ctx, part) }}
 		answers = append(answers, c.ask(ctx, x)...)
 	}
 	return answers

@@ -75,7 +75,8 @@
 //	   (TestFetchAfter_TakesWhatTheEventHasReachedAndLoadsElse)
 //	C3 One loads, the others wait, in one process and in all. (TestFetch_AStampedeOfThreeProcessesLoadsOnce) A caller
 //	   that has waited for WaitFor loads by itself and stores nothing.
-//	   (TestFetch_WhoHasWaitedLongEnoughLoadsAndFillsNothing)
+//	   (TestFetch_WhoHasWaitedLongEnoughLoadsAndFillsNothing) It takes the other result if that comes first.
+//	   (TestWaiter_TakesTheStoredValueIfThatComesBeforeItsOwn)
 //	C4 No lease remains of a load that failed, panicked or was canceled. (TestFetch_AFailedLoadGivesTheLeaseBack,
 //	   TestFetch_WhatNobodyWaitsForIsGivenUp)
 //	C5 A reader never shortens the life of a guard. (TestCache_AGuardNeverLivesShorterBecauseOfAReader)
@@ -87,7 +88,11 @@
 //	C9 What a loader reads in its caller's transaction is neither stored nor shared. (TestTransaction_ValueThatIsRolledBackIsNotCached)
 //	C10 A typed value is invalidated with the cached values that its loader has read.
 //	   (TestNested_ValueIsInvalidatedWithEverythingThatItsLoaderHasRead)
-//	C11 [InMemory] returns only what Redis had at some time after the call. (TestInMemory_ReadAfterAnInvalidationIsNeverStale)
+//	C11 [InMemory] returns only what Redis had at some time after the call. (TestInMemory_ReadAfterAnInvalidationIsNeverStale,
+//	   TestInMemory_TellsTwoFillsWithTheSameHeaderApart) See revalidate.go and round.go.
+//
+// read.go describes the steps of every read. A value that changes faster than it can be loaded is never stored, so its loader hands it
+// over to the waiters of other processes, as handover.go describes.
 //
 // If your loads read from replicas, check [FromPrimary] first: a lagging replica returns the old value, and the lease
 // is valid. The cluster's repeated removal ends such values, so leave
@@ -101,8 +106,8 @@
 // # Ownership
 //
 // A Cache owns the goroutines of its loads; each ends with its load. If it bounds the age of its values, it has two more, which
-// read the watermarks and ask the cluster until the Cache, its client or its instance is closed. With InMemory, it has two for each
-// primary. Close joins them all. An OwnerLock owns the
+// read the watermarks and ask the cluster until the Cache, its client or its instance is closed.
+// Close joins them all. An OwnerLock owns the
 // goroutine that renews it; Release joins it. A Fence borrows its client, holds no goroutine, and may be shared. The
 // drain closes an attached client; the application may close it before. A command for which its caller no longer waits
 // keeps a goroutine until Redis answers, the client's own timeout passes, or the client is closed.

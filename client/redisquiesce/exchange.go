@@ -101,6 +101,8 @@ func (c *Cache) noteAnswers(keys []string, answers []answer) {
 		}
 		if a.err != nil {
 			c.fault(keys[i], a.err)
+		} else if !c.hasAnswered.Load() { // a load is cheaper than a store on many processors
+			c.hasAnswered.Store(true)
 		}
 		if !isSilence(a.err) {
 			c.quiet.end()

@@ -16,7 +16,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/client"
-	"github.com/quiescehq/quiesce/client/internal/tracking"
 )
 
 const (
@@ -67,10 +66,14 @@ type Cache struct {
 	lastTook atomic.Int64 // the time.Duration of the last answer
 	probing  atomic.Bool
 
-	disabled    bool            // every read calls its loader
-	memory      *tracking.Store // nil without InMemory
-	innerBounds sync.Map        // see boundFor
-	templates   sync.Map        // of its typed caches and their dependencies, each with the prefix of its keys
+	hasAnswered atomic.Bool // a command has succeeded, so a cluster client knows its slots
+	lane        lane        // of a single server
+	lanes       sync.Map    // of a Redis Cluster, by address
+
+	disabled    bool     // every read calls its loader
+	memory      *memory  // nil without InMemory
+	innerBounds sync.Map // see boundFor
+	templates   sync.Map // of its typed caches and their dependencies, each with the prefix of its keys
 
 	cachesLocally bool // see mayCacheLocally
 	watcher       watcher
@@ -100,7 +103,7 @@ type CacheStats struct {
 
 	MemoryHits   uint64 // the part of Hits that came from the memory of the process
 	MemoryBytes  uint64 // in use now
-	MemoryResets uint64 // how often the memory was emptied, because a tracking connection ended or Redis was flushed
+	MemoryResets uint64 // always 0, because the memory is never emptied
 }
 
 type counts struct{ hits, loads, direct, fills, refused, errors, stale, memoryHits atomic.Uint64 }
@@ -179,7 +182,7 @@ func (c *Cache) Stats() CacheStats {
 	}
 	c.mu.Unlock()
 	return CacheStats{Waiting: waiting, Hits: n.hits.Load(), Loads: n.loads.Load(), Direct: n.direct.Load(), Fills: n.fills.Load(), Refused: n.refused.Load(),
-		Errors: n.errors.Load(), Stale: n.stale.Load(), MemoryHits: n.memoryHits.Load(), MemoryBytes: c.memory.Bytes(), MemoryResets: c.memory.Resets()}
+		Errors: n.errors.Load(), Stale: n.stale.Load(), MemoryHits: n.memoryHits.Load(), MemoryBytes: c.memory.bytes()}
 }
 
 // Fetch returns the value of a key from Redis. If there is none, it calls load and caches the result for ttl.

@@ -16,15 +16,14 @@ const (
 
 // job leases, loads and stores a batch of keys. It has the context values of its owner, which is the caller that started it.
 type job struct {
+	mode
 	cache      *Cache
 	id         string // of its leases
 	tasks      []*task
 	loadBatch  batchLoader // may be nil
 	began      time.Time
 	waitUntil  time.Time // for the leases of others
-	shared     bool      // other callers may join it
 	needsExtra bool      // it runs only with a slot of the extra loads
-	inline     bool      // it runs in its owner's goroutine, and ends with the owner's context
 	silence    error     // of Redis during its owner's lookup, or nil
 
 	values      *detached             // nil if it is inline
@@ -33,9 +32,9 @@ type job struct {
 	redisSilent bool                  // callers read it when the job is done
 	outage      error                 // of its latest load
 
-	// These contexts are signals, which the functions below give.
-	done, private, leasingStopped      context.Context
-	markDone, markPrivate, stopLeasing context.CancelFunc
+	// These contexts are signals, which the functions below give. Only its owner waits for an exclusive job, which is private or abandoned.
+	done, overtaken, private, exclusive, leasingStopped              context.Context
+	markDone, markOvertaken, markPrivate, markExclusive, stopLeasing context.CancelFunc
 
 	// These are guarded by Cache.mu.
 	callers   int
@@ -52,7 +51,9 @@ type task struct {
 	next   step
 	waiter waiter
 	result result
+	rival  *task // its copy in the job's rival, or nil
 
+	hasWaited    bool      // Redis has told it to wait for another reader
 	leasedAt     time.Time // when it asked for the lease that it has got, or zero
 	needsPrimary bool      // see FromPrimary
 }
@@ -60,7 +61,9 @@ type task struct {
 func (c *Cache) newJob() *job {
 	j := &job{cache: c, id: newLeaseID(), began: time.Now(), waitUntil: time.Now().Add(c.o.wait)}
 	j.done, j.markDone = context.WithCancel(context.Background())
+	j.overtaken, j.markOvertaken = context.WithCancel(context.Background())
 	j.private, j.markPrivate = context.WithCancel(context.Background())
+	j.exclusive, j.markExclusive = context.WithCancel(j.private)
 	j.leasingStopped, j.stopLeasing = context.WithCancel(context.Background())
 	return j
 }
@@ -77,18 +80,11 @@ func (r *reader) newJob(ctx context.Context, batch []*lookup) *job {
 		j.silence = first.err
 	}
 
-	// If loads that have a slot waited for other jobs, which may need a slot, all of them could wait for each other.
-	alone := r.alone || first.neverCached || r.cache.hasSlot(ctx) && !first.needsRefresh()
-	if alone {
+	j.mode = modeOf(first, circumstances{keys: len(batch), hasBatchLoader: r.loadBatch != nil, isImpatient: r.alone,
+		hasSlot: r.cache.hasSlot(ctx), isClosed: r.cache.life.Err() != nil})
+	if j.alone {
 		j.waitUntil = j.began
 	}
-
-	// Batches share loads through leases, whose waits have a limit. Only AllowStale must do so without Redis too.
-	isSingle := len(batch) == 1 && r.loadBatch == nil
-	j.shared = !alone && (isSingle || first.allowStale > 0 && first.skipsRedis())
-
-	// A batch loader is a closure of its request, so it must not outlive the call. GetMany also works after Close.
-	j.inline = r.loadBatch != nil || alone && !first.needsRefresh() || first.ofGetMany && r.cache.life.Err() != nil
 	return j
 }
 
@@ -212,9 +208,7 @@ func (j *job) finish() {
 	j.unshare(j.tasks)
 	j.cache.mu.Lock()
 	defer j.cache.mu.Unlock()
-	if j.extra {
-		j.cache.extra.end(j.outage)
-	}
+	j.freeExtraSlot(j.outage)
 	j.markDone()
 }
 
@@ -229,7 +223,7 @@ func (j *job) leave(isOwner bool) {
 	j.callers--
 
 	// A load that takes longer than its callers wait would never be stored, so it goes on as an extra load.
-	wouldBeWasted := j.callers == 0 && !j.extra && len(j.leased) > 0 && j.private.Err() == nil
+	wouldBeWasted := j.callers == 0 && !j.extra && len(j.leased) > 0 && j.exclusive.Err() == nil
 	if wouldBeWasted && j.leased[0].mayOutliveCaller() && j.cache.extra.begin() {
 		grace := max(graceMin, graceFactor*time.Since(j.began), graceFactor*j.leased[0].usage.loadTime())
 		j.extra = true
@@ -252,9 +246,12 @@ func (j *job) cancelIfUnwanted() {
 // makePrivate is called when the loader begins to read in its owner's transaction. Nobody else may have the result, so nobody should
 // wait for it, here or in another process.
 func (j *job) makePrivate() {
-	j.unshare(j.tasks)
+	j.cache.mu.Lock()
+	j.unshareLocked(j.tasks)
+	j.markPrivate() // under the lock, so that no rival cancels the query that follows
+	j.cache.mu.Unlock()
+
 	j.releaseLeases(ended, func(string) bool { return true })
-	j.markPrivate()
 }
 
 // unshare prevents further callers from joining some tasks.

@@ -60,11 +60,14 @@ func (j *job) run(ctx context.Context) {
 		if len(j.at(stepLease)) == 0 || time.Now().After(j.waitUntil) {
 			break
 		}
-
-		// The pause grows with the wait, so that it adds little to a load of any length.
-		_ = pause(leasing, pollMin+rand.N(min(pollMax, 1+time.Since(j.began)/pollPart))) // the loop looks at the context
+		_ = j.pauseBeforePoll(leasing) // the loop looks at the context
 	}
 	j.loadDirectly(ctx)
+}
+
+// pauseBeforePoll grows with the wait, so that it adds little to a load of any length.
+func (j *job) pauseBeforePoll(ctx context.Context) error {
+	return pause(ctx, pollMin+rand.N(min(pollMax, 1+time.Since(j.began)/pollPart)))
 }
 
 func requestsOf(tasks []*task) []request {
@@ -107,6 +110,7 @@ func (j *job) lease(ctx context.Context, isFirst bool) (mayHaveArrived bool) {
 			a := answers[2*i]
 			handed, wasHanded := t.waiter.update(answers[2*i+1].queue, t.leaseID(j.id), sentAt)
 			mayHaveArrived = mayHaveArrived || a.word == wordBehind || a.word == wordLease
+			t.hasWaited = t.hasWaited || a.word == wordWait || a.word == wordBehind
 
 			switch {
 			case a.word == wordHit:
@@ -230,7 +234,10 @@ func (j *job) load(ctx context.Context, tasks []*task, count *atomic.Uint64) boo
 		began, usage := time.Now(), part[0].usage
 		count.Add(1)
 		usage.loads.Add(uint64(len(part)))
+		key := part[0].key
+		overdue := time.AfterFunc(j.cache.o.load+overdueAfter, func() { j.abandon(key) })
 		entries, err := j.cache.loadAll(ctx, requestsOf(part), load)
+		overdue.Stop()
 		if j.loadBatch == nil {
 			usage.lastLoad.Store(int64(time.Since(began)))
 		}
@@ -319,13 +326,17 @@ func (j *job) loadDirectly(ctx context.Context) {
 		return
 	}
 
+	ctx, stopRival := j.startRival(ctx, tasks)
+	defer stopRival()
+
 	if !c.hasSlot(ctx) && !c.bypasses(ctx) {
 		select {
 		case c.direct <- struct{}{}:
-			// The slots protect MySQL from more connections, and a transaction has its connection already.
+			// The slots protect MySQL from more connections, and a transaction has its connection already. An abandoned load
+			// may never end.
 			free := sync.OnceFunc(func() { <-c.direct })
 			defer free()
-			defer context.AfterFunc(j.private, free)()
+			defer context.AfterFunc(j.exclusive, free)()
 		case <-ctx.Done():
 		}
 		if j.outage = context.Cause(ctx); j.outage != nil {

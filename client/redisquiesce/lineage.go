@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
-	"time"
 )
 
 // The loader of post:1 may read user:7 from another cache. The post is then current only while that very fill of user:7 is in Redis.
@@ -144,15 +143,13 @@ func (c *Cache) checkLineages(ctx context.Context, lookups []lookup) {
 		}
 	}
 
-	var trustedSince time.Time
 	for _, d := range demands {
-		trustedSince = latest(trustedSince, d.trustedSince)
 		if d.strict {
 			r.addNotes()
 		}
 	}
-	r.answers = c.read(ctx, first, r.places, trustedSince)
-	c.completeHeaders(ctx, first, &r, trustedSince)
+	r.answers = c.read(ctx, first, r.places)
+	c.completeHeaders(ctx, first, &r)
 
 	for i := range lookups {
 		l := &lookups[i]
@@ -179,12 +176,16 @@ func (c *Cache) mayReadHeader(outer *valueType, k keyVersion) bool {
 	if !outer.inheritsBytes.Load() {
 		return true
 	}
-	_, isTyped := c.templatePrefixOf(k.key)
-	return isTyped
+	for _, prefix := range c.templates.Range {
+		if strings.HasPrefix(k.key, prefix.(string)) {
+			return true
+		}
+	}
+	return false
 }
 
 // completeHeaders reads the whole value wherever a header was not enough. It notes why, so that later hits save this round trip.
-func (c *Cache) completeHeaders(ctx context.Context, l *lookup, r *readSet, trustedSince time.Time) {
+func (c *Cache) completeHeaders(ctx context.Context, l *lookup, r *readSet) {
 	wasRefused := false
 	for i, a := range r.answers {
 		switch p := r.places[i]; {
@@ -197,7 +198,7 @@ func (c *Cache) completeHeaders(ctx context.Context, l *lookup, r *readSet, trus
 		}
 	}
 	if added := r.places[len(r.answers):]; len(added) > 0 {
-		r.answers = append(r.answers, c.read(ctx, l, added, trustedSince)...)
+		r.answers = append(r.answers, c.read(ctx, l, added)...)
 	}
 
 	// A server that refuses GET too, as with too many clients, has said nothing about GETRANGE.

@@ -72,12 +72,11 @@ func (c *Cache) resolve(ctx context.Context, lookups []lookup) {
 	}
 }
 
-// lookAgain looks some keys up in Redis itself, for a reader that has waited.
+// lookAgain looks some keys up for a reader that has waited.
 func (c *Cache) lookAgain(ctx context.Context, requests ...request) []lookup {
 	lookups := make([]lookup, len(requests))
 	for i := range requests {
 		lookups[i] = newLookup(&requests[i], requests[i].key)
-		lookups[i].skipMemory = true
 	}
 	c.resolve(ctx, lookups)
 	return lookups
@@ -98,7 +97,6 @@ func (c *Cache) readSlots(ctx context.Context, lookups []lookup) {
 		l := &lookups[i]
 		if withGuards { // before the value, which may be replaced by a newer one in between
 			r.add(c.loadedAtOf(l.key))
-			l.skipMemory = true
 		}
 		r.add(place{key: l.slot})
 		for _, token := range l.tokenKeys() {
@@ -108,7 +106,7 @@ func (c *Cache) readSlots(ctx context.Context, lookups []lookup) {
 	if d.strict {
 		r.addNotes()
 	}
-	r.answers = c.read(ctx, first, r.places, d.trustedSince)
+	r.answers = c.read(ctx, first, r.places)
 
 	d = c.afterRead(d, &r)
 	if d.forbidsRedis() {
@@ -202,7 +200,7 @@ func (c *Cache) judge(l *lookup, d demand, r *readSet) {
 
 	l.outcome = outcomeHit
 	l.stored = a.value
-	l.validAt = l.memoryAsOf()
+	l.validAt = l.calledAt
 	l.loadedMs = c.loadedMs(l, d, r)
 	l.notBeforeMs = d.notBeforeMs(l.isTyped())
 	l.judgeAge(d, l.loadedMs, l.isTyped())

@@ -5,7 +5,8 @@ package redisquiesce
 //  1. Look up (lookup.go). One round trip reads all keys, and a hit ends here. The misses go to a job (job.go), which takes the other
 //     steps (lease.go). Callers of one process that miss the same key share its job.
 //  2. Lease. The job asks Redis for a lease on each key. While another job has that lease, it polls. If Redis fails, or the wait gets
-//     too long, it loads without a lease and stores nothing.
+//     too long, it loads without a lease and stores nothing. After a wait, it still takes the other job's result if that comes first
+//     (rival.go).
 //  3. Load (scope.go). The loader runs in a scope, which records its queries and its reads of other caches.
 //  4. Store. Every invalidation cancels the lease, and Redis refuses a value without one. So a value that was read before a change is
 //     never stored after it.
@@ -271,9 +272,9 @@ func (r *reader) await(ctx context.Context, batch []*lookup) error {
 
 // take waits for the result of a task, and serves a lookup with it if it may.
 func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) error {
-	var turnedPrivate <-chan struct{}
+	var turnedExclusive <-chan struct{}
 	if !isOwner {
-		turnedPrivate = t.job.private.Done()
+		turnedExclusive = t.job.exclusive.Done()
 	}
 
 	// Two loaders of a cycle may have joined each other's jobs. A load of its own lets one of them notice that.
@@ -284,12 +285,18 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 
 	select {
 	case <-t.job.done.Done():
-	case <-turnedPrivate:
+	case <-t.job.overtaken.Done():
+	case <-turnedExclusive:
 	case <-maybeCycle:
 		r.alone = true
 	case <-ctx.Done():
 	}
-	if t.job.done.Err() == nil {
+
+	// The job is looked at first, because its load fails as soon as it is overtaken.
+	isDone := t.job.done.Err() != nil
+	if t.job.overtaken.Err() != nil {
+		t = t.rival
+	} else if !isDone {
 		return t.job.running.Load().explain(context.Cause(ctx))
 	}
 

@@ -9,6 +9,15 @@ import (
 type place struct {
 	key, field string
 	header     bool // only the first headerBytes of the string, which are empty if it is missing
+	mayBeLarge bool // it is the whole of a string that is not known to be small
+}
+
+func keysOfPlaces(places []place) []string {
+	keys := make([]string, len(places))
+	for i, p := range places {
+		keys[i] = p.key
+	}
+	return keys
 }
 
 // readSet has the places that one round trip reads, each once, and then their answers.

@@ -22,7 +22,6 @@ type request struct {
 	calledAt    time.Time     // a load that began later is new enough
 	allowStale  time.Duration // see AllowStale
 	neverCached bool          // the key only names the value, and Redis never has it
-	skipMemory  bool
 
 	position  int // among the requests of its call
 	ofGetMany bool

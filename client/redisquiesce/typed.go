@@ -42,8 +42,9 @@ type Typed[K comparable, V any] struct {
 	checks, differences atomic.Uint64
 	warned              sync.Map
 
-	tables                sync.Map // that its loads have read
-	tableCount, uncovered atomic.Uint64
+	tables     sync.Map // that its loads have read
+	tableCount atomic.Int64
+	uncovered  atomic.Uint64
 }
 
 // NewTyped returns a cache whose keys follow a template such as "article:{slug}". The cluster must have adopted the same
@@ -73,9 +74,6 @@ func NewTyped[K comparable, V any](cache *Cache, template string, ttl time.Durat
 
 	for _, text := range append([]string{template}, t.o.dependsOn...) {
 		cache.templates.Store(text, keytemplate.Prefix(text))
-	}
-	if t.o.allowStale > 0 {
-		cache.memory.PingEvery(t.o.allowStale / pingPart)
 	}
 	t.bound = cache.newBound(template, t.o)
 

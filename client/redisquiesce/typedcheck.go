@@ -43,7 +43,11 @@ func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []by
 	}
 
 	defer t.checks.Add(1)
-	if t.equal(stored, fresh.value) {
+	if bytes.Equal(contentsOf(stored).row, contentsOf(fresh.value).row) {
+		return
+	}
+	field := t.difference(stored, fresh.value, t.ignoredColumns(ctx))
+	if field == "" {
 		return
 	}
 
@@ -55,20 +59,9 @@ func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []by
 	_ = c.Invalidate(ctx, name) // an error is counted, and a later check tries again
 	if delivered {
 		t.differences.Add(1)
-		field := t.difference(stored, fresh.value)
 		t.warnOnce("a cached value was stale, and is removed: make sure that the caches of your Quiesce file cover each table that the load reads, "+
 			"and that the load depends only on its key, and not on a user or tenant in its context", field, "field", field)
 	}
-}
-
-// equal reports whether two stored values are the same. An application's codec may have several encodings of one value.
-func (t *Typed[K, V]) equal(stored, fresh []byte) bool {
-	if same := bytes.Equal(contentsOf(stored).row, contentsOf(fresh).row); same || t.o.codec == nil {
-		return same
-	}
-	old, existed, _ := t.decode(stored)
-	now, exists, _ := t.decode(fresh)
-	return existed == exists && reflect.DeepEqual(old, now)
 }
 
 // passBarrier reports whether Redis is known to have every change from before the call.
@@ -78,12 +71,21 @@ func (c *Cache) passBarrier(ctx context.Context) bool {
 	return c.app != nil && c.app.Client().Barrier(ctx) == nil
 }
 
-func (t *Typed[K, V]) difference(stored, fresh []byte) string {
+// difference returns the first field in which two stored values differ, or "" if only ignored columns do.
+func (t *Typed[K, V]) difference(stored, fresh []byte, ignored ignoredColumns) string {
 	const whole = "the whole value"
 	old, existed, _ := t.decode(stored)
 	now, exists, _ := t.decode(fresh)
 	if existed != exists {
 		return whole
+	}
+
+	if len(ignored) > 0 {
+		ignored.clear(reflect.ValueOf(&old), 0)
+		ignored.clear(reflect.ValueOf(&now), 0)
+	}
+	if t.codec.Equal(&old, &now) {
+		return ""
 	}
 	return cmp.Or(t.codec.Difference(&old, &now), whole)
 }

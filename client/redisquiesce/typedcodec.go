@@ -14,6 +14,7 @@ import (
 type valueCodec[V any] interface {
 	Append(b []byte, value *V) ([]byte, error)
 	Decode(b []byte) (V, error)
+	Equal(a, b *V) bool
 	// Difference returns the path of the first field in which two values differ, or "".
 	Difference(a, b *V) string
 }
@@ -36,6 +37,9 @@ func (c ownCodec[V]) Append(b []byte, value *V) ([]byte, error) {
 
 // Decode passes a copy, because the value may keep it.
 func (c ownCodec[V]) Decode(b []byte) (V, error) { return c.unmarshal(bytes.Clone(b)) }
+
+// Equal does not compare the encodings, because one value may have several.
+func (ownCodec[V]) Equal(a, b *V) bool { return reflect.DeepEqual(a, b) }
 
 func (ownCodec[V]) Difference(_, _ *V) string { return "" }
 

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
@@ -25,6 +26,9 @@ import (
 
 // tablesMax limits the tables that one typed cache asks about.
 const tablesMax = 256
+
+// declarationsWithin is how long the cluster may take to list its caches before a missing watermark is logged.
+const declarationsWithin = 500 * time.Millisecond
 
 // declaration is a cache of the cluster.
 type declaration struct {
@@ -65,6 +69,9 @@ func (t *Typed[K, V]) checkKeys(caches []declaration) {
 		t.warnOnce(message+errRenamed.Error(), "")
 		return
 	}
+	if t.bound != nil {
+		t.bound.isUndeclared.Store(!t.isDeclared(caches))
+	}
 
 	for _, template := range t.o.dependsOn {
 		if problem := t.problemOf(template, caches, func(d declaration) bool { return d.names(template) }); problem != "" {
@@ -80,6 +87,13 @@ func (t *Typed[K, V]) checkKeys(caches []declaration) {
 }
 
 func (t *Typed[K, V]) isOwn(d declaration) bool { return slices.Contains(d.templates, t.template) }
+
+// isDeclared reports whether the cluster knows any of the cache's keys. Until it does, the warnings of checkKeys say all that is needed.
+func (t *Typed[K, V]) isDeclared(caches []declaration) bool {
+	return slices.ContainsFunc(caches, func(d declaration) bool {
+		return d.names(t.template) || slices.ContainsFunc(t.o.dependsOn, d.names) || slices.ContainsFunc(d.Prefixes, t.keys.Under)
+	})
+}
 
 // problemOf returns why no cache removes the keys of a template and ends their leases, or "".
 func (t *Typed[K, V]) problemOf(template string, caches []declaration, hasKeys func(declaration) bool) string {
@@ -119,7 +133,13 @@ func (t *Typed[K, V]) noteTable(source string, table statement.Table) {
 	}
 
 	t.withDeclarations(func(caches []declaration) {
-		if !t.covers(caches, table) {
+		switch {
+		case !t.isDeclared(caches): // a later load asks again
+			time.AfterFunc(askAgainAfter, func() {
+				t.tableCount.Add(-1)
+				t.tables.Delete(table)
+			})
+		case !t.covers(caches, table):
 			t.uncovered.Add(1)
 			t.warnOnce("a load reads a table whose changes remove none of its keys. "+adviceFor(source, table), "", "table", table.Name)
 		}

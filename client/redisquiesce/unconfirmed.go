@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -123,6 +124,9 @@ func (u *unconfirmed) send(within time.Duration, caches ...string) bool {
 	}
 	now := time.Now()
 	u.refusedSince.Store(&now)
-	u.log.Warn("Redis refuses the note that warns strict caches of a failed barrier; the account needs ~qg:* "+aclCommands, "error", err)
+	if isDenied(err) {
+		err = fmt.Errorf("%w; %s", err, aclAdvice(u.rdb, err, keyRuleOf(api.WatermarksKey)))
+	}
+	u.log.Warn("Redis refuses the note that warns strict caches of a failed barrier", "error", err)
 	return false
 }

@@ -141,6 +141,9 @@ func (w *watcher) judge(bounds ...*bound) {
 		v := b.freshnessOf(covers, w.last.clock)
 		if w.last.err != nil {
 			v.why = "the watermarks cannot be used: " + w.cache.withACLAdvice(w.last.err, b.template).Error()
+			if isDenied(w.last.err) {
+				v.denial = v.why
+			}
 		}
 		v.unbounded = w.source != nil && !w.source.Published
 		b.announce(v, w.last.unconfirmed.lastFor(v.caches))

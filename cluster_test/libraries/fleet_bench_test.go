@@ -40,7 +40,6 @@ type fleet struct {
 	server *services.RedisServer
 	addr   string
 	writer *redisquiesce.Cache // is next to Redis, as a node would be
-	caches []*redisquiesce.Cache
 	loads  atomic.Int64
 }
 
@@ -67,7 +66,6 @@ func (f *fleet) typed(memory int64, load rowReader) *redisquiesce.Typed[int, sma
 	cache, err := redisquiesce.NewCache(rdb, redisquiesce.InMemory(memory))
 	must(f, err)
 	f.Cleanup(cache.Close)
-	f.caches = append(f.caches, cache)
 
 	rows, err := redisquiesce.NewTyped(cache, "row:{id}", time.Hour, load, redisquiesce.MaxStale(5*time.Second), redisquiesce.CheckShare(0))
 	must(f, err)
@@ -270,15 +268,18 @@ func loadAtOnce(context.Context, int) (smallRow, error) {
 	return smallRow{Text: strings.Repeat("x", 180)}, nil
 }
 
-// BenchmarkDistantHit compares the median hits from memory and from Redis, with eight callers.
+// BenchmarkDistantHit compares the median hits from memory and from Redis, with one caller and with eight.
 func BenchmarkDistantHit(b *testing.B) {
-	for _, distance := range []time.Duration{fleetDistance, 20 * time.Millisecond} {
-		b.Run(distance.String(), func(b *testing.B) {
+	for _, c := range []struct {
+		distance time.Duration
+		callers  int
+	}{{fleetDistance, 1}, {fleetDistance, 8}, {20 * time.Millisecond, 1}, {20 * time.Millisecond, 8}} {
+		distance, callers := c.distance, c.callers
+		b.Run(fmt.Sprint(distance, "/", callers), func(b *testing.B) {
 			f := newFleet(b, distance)
 			median := func(read rowReader) float64 {
 				f.timed(read, 1)
-				const callers = 8
-				times := make([]time.Duration, callers*time.Second/distance)
+				times := make([]time.Duration, callers*int(time.Second/distance))
 				var running sync.WaitGroup
 				for own := range slices.Chunk(times, len(times)/callers) {
 					running.Go(func() {
@@ -335,12 +336,6 @@ func BenchmarkBulkUpdate(b *testing.B) {
 				b.ReportMetric((f.info("cpu", "used_cpu_sys", "used_cpu_user")-cpu)*1000, "redis-cpu-ms")
 				b.ReportMetric((f.traffic()-traffic)/rows, "redis-B/row")
 			}
-
-			var resets uint64
-			for _, cache := range f.caches {
-				resets += cache.Stats().MemoryResets
-			}
-			b.ReportMetric(float64(resets), "resets")
 			b.ReportMetric(0, "ns/op")
 		})
 	}

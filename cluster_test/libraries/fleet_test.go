@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"regexp"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -19,30 +20,33 @@ import (
 )
 
 // startFleet starts eight instances whose loads are slow, because MySQL is far away. Two are canaries, and two have the released SDK.
-func (s staff) startFleet() (instances []*service) {
+// The canaries have InMemory. Their Redis is far away too, so that a pipeline from before a change is still under way after its barrier.
+func (s staff) startFleet() (instances, canaries []*service) {
 	config, err := mysql.ParseDSN(s.dsn)
 	must(s, err)
 	config.Addr = harness.Distant(s, config.Addr, 20*time.Millisecond)
 	config.InterpolateParams = true
 	distant := "MYSQL_DSN=" + config.FormatDSN()
+	distantRedis := "REDIS_ADDR=" + harness.Distant(s, s.server.Addr, 80*time.Millisecond)
 
 	released := harness.Build(s.T, harness.Checkout(s.T, harness.LastRelease), "cluster_test/libraries/staff")
 	for range 2 {
-		instances = append(instances, s.startService(distant), s.startService(distant), s.startService(distant, "CANARY=1"),
-			s.start(released, append(s.nodes.Env(), distant)...))
+		canary := s.startService(distant, distantRedis, "CANARY=1")
+		canaries = append(canaries, canary)
+		instances = append(instances, s.startService(distant), s.startService(distant), canary, s.start(released, append(s.nodes.Env(), distant)...))
 	}
-	return instances
+	return instances, canaries
 }
 
 // The name of a user is a counter, which rises faster than it can be loaded. So every read can be judged while the writes go on.
 func TestStaff_NoReadOfABusyFleetIsOlderThanTheLastBarrier(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	const writes, readersPerInstance = 200, 3
+	const writes, readersPerInstance, calmEvery = 200, 3, 20
 	s, seed := newStaff(t, 1), tier.Seed()
 	s.exec("UPDATE users SET name = '0'")
 	s.declareAllBut("")
-	instances := s.startFleet()
+	instances, canaries := s.startFleet()
 	cluster, err := client.New(s.nodes.Config())
 	must(t, err)
 	defer cluster.Close()
@@ -67,12 +71,25 @@ func TestStaff_NoReadOfABusyFleetIsOlderThanTheLastBarrier(t *testing.T) {
 
 	r, handovers := rand.New(rand.NewPCG(seed, seed)), 0
 	for i := int64(1); i <= writes && !t.Failed(); i++ {
+		if i%calmEvery == 0 { // the next change meets copies in memory
+			for _, canary := range canaries {
+				canary.awaitMemoryHit()
+			}
+		}
+
 		s.exec("UPDATE users SET name = ? WHERE id = 1", i)
 		if others := staffWrites[2:]; r.IntN(3) == 0 { // these delete no user
 			s.exec(others[r.IntN(len(others))], 1+r.IntN(4), 1+r.IntN(4))
 		}
 		harness.Eventually(t, patient, "a barrier", func() error { return cluster.Barrier(t.Context()) })
 		confirmed.Store(i)
+		for _, canary := range canaries {
+			readers.Go(func() {
+				if got, err := canary.counterAt("/users/1"); err != nil || got < i {
+					t.Errorf("seed %d: a canary has %d right after the barrier for %d: %v", seed, got, i, err)
+				}
+			})
+		}
 
 		time.Sleep(time.Duration(r.IntN(100)) * time.Millisecond)
 		for _, queue := range s.redis.Keys(t.Context(), "qg:*}:w*").Val() {
@@ -87,6 +104,16 @@ func TestStaff_NoReadOfABusyFleetIsOlderThanTheLastBarrier(t *testing.T) {
 	if handovers == 0 {
 		t.Error("no result was handed over, so the test has shown nothing")
 	}
+}
+
+func (s *service) awaitMemoryHit() {
+	memoryHits := func() string {
+		metrics, err := s.send(http.MethodGet, "/metrics")
+		must(s.t, err)
+		return regexp.MustCompile(`cache_memory_hits_total \d+`).FindString(metrics)
+	}
+	before := memoryHits()
+	harness.Until(s.t, "a hit from memory", func() bool { return memoryHits() != before })
 }
 
 func (s *service) counterAt(path string) (int64, error) {

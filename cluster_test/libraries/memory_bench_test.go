@@ -81,32 +81,39 @@ func BenchmarkMemoryRates(b *testing.B) {
 	for _, readers := range []int{1, 64} {
 		b.Run(fmt.Sprint("row/", readers), func(b *testing.B) { compareRates(b, readers, smallRow{7, 12, "lamp", strings.Repeat("x", 160)}) })
 		b.Run(fmt.Sprint("model/", readers), func(b *testing.B) { compareRates(b, readers, model) })
+		b.Run(fmt.Sprint("page/", readers), func(b *testing.B) { compareRates(b, readers, smallRow{7, 12, "lamp", strings.Repeat("x", 20_000)}) })
 	}
 }
 
 func compareRates[V any](b *testing.B, readers int, value V) {
 	server := services.OwnRedis(b)
 	all := contenders(b, server, server.Addr, func(context.Context, int) (V, error) { return value, nil })
-	for _, c := range all {
-		for i := range 2 * benchRows {
-			_, err := c.get(b.Context(), i%benchRows)
-			must(b, err)
+	for _, pause := range []time.Duration{0, 0, 1100 * time.Millisecond} { // a load, a copy, and the read after which its header is enough
+		time.Sleep(pause)
+		for _, c := range all {
+			for i := range benchRows {
+				_, err := c.get(b.Context(), i)
+				must(b, err)
+			}
 		}
 	}
-	commandsSoFar := func() float64 {
-		n, err := strconv.ParseFloat(server.Info("stats", "total_commands_processed"), 64)
-		must(b, err)
-		return n
+	redisSeconds := func() (sum float64) {
+		for _, field := range []string{"used_cpu_sys", "used_cpu_user"} {
+			n, err := strconv.ParseFloat(server.Info("cpu", field), 64)
+			must(b, err)
+			sum += n
+		}
+		return sum
 	}
 
-	totals := make([]struct{ reads, seconds, commands float64 }, len(all))
+	totals := make([]struct{ reads, seconds, redisSeconds float64 }, len(all))
 	for b.Loop() {
 		for i, c := range all {
-			before := commandsSoFar()
+			before := redisSeconds()
 			began := time.Now()
 			totals[i].reads += c.readFor(b, readers, 200*time.Millisecond)
 			totals[i].seconds += time.Since(began).Seconds()
-			totals[i].commands += commandsSoFar() - before
+			totals[i].redisSeconds += redisSeconds() - before
 		}
 	}
 
@@ -114,7 +121,9 @@ func compareRates[V any](b *testing.B, readers int, value V) {
 	for i, c := range all {
 		b.ReportMetric(totals[i].reads/totals[i].seconds, c.name+"/s")
 	}
-	b.ReportMetric(totals[1].commands/totals[1].reads, "memory-commands/read")
+	for i, c := range all[:2] {
+		b.ReportMetric(1e6*totals[i].redisSeconds/totals[i].reads, c.name+"-redis-µs/read")
+	}
 }
 
 // readFor reads random rows for a time, and returns the number of reads.
@@ -169,6 +178,37 @@ func BenchmarkMemoryStaleReads(b *testing.B) {
 			b.ReportMetric(0, "ns/op")
 		})
 	}
+}
+
+// BenchmarkMemoryBurst lets 300 readers of a new instance read one value of 500 kB together, and reports how often Redis sends it.
+func BenchmarkMemoryBurst(b *testing.B) {
+	const readers, pageBytes = 300, 500_000
+	server := services.OwnRedis(b)
+	server.Do("SET", "page", strings.Repeat("x", pageBytes))
+	server.Do("CONFIG", "RESETSTAT")
+
+	for b.Loop() {
+		cache, err := redisquiesce.NewCache(server.Client, redisquiesce.InMemory(64<<20))
+		must(b, err)
+		var running sync.WaitGroup
+		start := make(chan struct{})
+		for range readers {
+			running.Go(func() {
+				<-start
+				if _, err := cache.Fetch(b.Context(), "page", time.Hour, nil); err != nil {
+					b.Error(err)
+				}
+			})
+		}
+		close(start)
+		running.Wait()
+		cache.Close()
+	}
+
+	sent, err := strconv.ParseFloat(server.Info("stats", "total_net_output_bytes"), 64)
+	must(b, err)
+	b.ReportMetric(sent/pageBytes/float64(b.N), "fetches/burst")
+	b.ReportMetric(0, "ns/op")
 }
 
 // BenchmarkMemoryHeap reads ten times as much data as the limit, and reports the growth of the live heap as a multiple of the limit.

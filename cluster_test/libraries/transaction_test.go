@@ -241,3 +241,42 @@ func TestTransaction_NobodyWaitsForALoadThatUsesOne(t *testing.T) {
 		t.Errorf("the transaction has got %d, want 600 and a warning: %v\n%s", got, err, w.log)
 	}
 }
+
+func TestTransaction_LoadOfAWaiterIsNotCanceledWhenTheOtherValueArrives(t *testing.T) {
+	t.Parallel()
+	w := newWarehouse(t)
+	impatient, err := redisquiesce.NewCache(w.redis, redisquiesce.AnswerWithin(patient), redisquiesce.WaitFor(10*time.Millisecond))
+	must(t, err)
+	defer impatient.Close()
+	tx, err := w.pool.BeginTx(t.Context(), nil)
+	must(t, err)
+	defer tx.Rollback()
+	_, err = tx.Exec(raiseStock)
+	must(t, err)
+
+	holds, waiterHasRead := make(chan struct{}), make(chan struct{})
+	var holder sync.WaitGroup
+	defer holder.Wait()
+	holder.Go(func() {
+		_, _ = w.stocks.Get(within(t.Context(), func(context.Context, int) (int, error) {
+			close(holds)
+			<-waiterHasRead
+			return 1, nil
+		}), 1)
+	})
+	<-holds
+
+	stocks, err := redisquiesce.NewTyped(impatient, "stock:{id}", time.Hour, func(ctx context.Context, id int) (int, error) {
+		_, _ = readerOf(tx)(ctx, id)
+		close(waiterHasRead)
+		for impatient.Stats().Hits == 0 && ctx.Err() == nil {
+			time.Sleep(5 * time.Millisecond)
+		}
+		time.Sleep(20 * time.Millisecond) // a cancellation would come now
+		return readerOf(tx)(ctx, id)
+	}, redisquiesce.MaxStale(0), redisquiesce.CheckShare(0))
+	must(t, err)
+	if got, err := stocks.Get(t.Context(), 1); got != 600 || err != nil {
+		t.Errorf("the stock is %d, want the transaction's 600: %v", got, err)
+	}
+}

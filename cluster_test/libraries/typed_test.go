@@ -200,6 +200,32 @@ func TestTyped_SaysWhenNothingKeepsItRightAndItsAdviceWorks(t *testing.T) {
 	}
 }
 
+func TestTyped_WarnsOnceBeforeTheFirstApplyAndNamesTablesAfterwards(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	b := w.blog(nodes.Config())
+	articles := b.articles("article:{slug}", 0)
+	loadUntil := func(text string) {
+		harness.Until(t, "the log to say: "+text, func() bool {
+			must(t, b.cache.Invalidate(t.Context(), "article:lamp"))
+			_, err := articles.Get(t.Context(), "lamp")
+			must(t, err)
+			return strings.Contains(b.log.String(), text)
+		})
+	}
+
+	loadUntil("nothing keeps")
+	loadUntil("stops trusting its hits")
+	if n := len(regexp.MustCompile("level=WARN.*template=").FindAllString(b.log.String(), -1)); n != 1 {
+		t.Errorf("the cache has logged %d warnings, want 1:\n%s", n, b.log)
+	}
+
+	nodes.Shell().Must(t, "quiesce cache adopt articles --key 'article:{slug}'")
+	loadUntil("table=authors")
+}
+
 func TestTyped_FindsAForgottenTableAndIsNotFooledByChanges(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -239,6 +265,33 @@ func TestTyped_FindsAForgottenTableAndIsNotFooledByChanges(t *testing.T) {
 	if n := b.metric("cache_differences"); n != 1 {
 		t.Errorf("%d differences:\n%s", n, b.log)
 	}
+}
+
+func TestTyped_CheckLeavesOutIgnoredColumns(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	b := w.blog(nodes.Config())
+	nodes.Shell().Must(t, "quiesce cache adopt articles --key 'article:{slug}' --ignore-changes likes")
+	articles := b.articles("article:{slug}", 1)
+	readUntil := func(what string, isReached func() bool) {
+		harness.Until(t, what, func() bool {
+			_, err := articles.Get(t.Context(), "lamp")
+			must(t, err)
+			return isReached()
+		})
+	}
+	readUntil("a hit", func() bool { return b.cache.Stats().Hits > 0 })
+
+	b.exec("UPDATE articles SET likes = 77")
+	readUntil("a check after the change", func() bool { return b.metric("cache_checks") >= 2 })
+	if n := b.metric("cache_differences"); n != 0 {
+		t.Fatalf("an ignored column has caused %d differences, want none:\n%s", n, b.log)
+	}
+
+	b.exec("UPDATE authors SET name = 'Grace'")
+	readUntil("the uncovered change to be found", func() bool { return strings.Contains(b.log.String(), "field=Author.Name") })
 }
 
 func (b *blog) barrier() {

@@ -155,6 +155,24 @@ func (s *RedisServer) Do(args ...any) any {
 	return reply
 }
 
+// KeepBusy makes the server's main thread run slow commands of other clients, until the returned function is called. They take no
+// CPU time.
+func (s *RedisServer) KeepBusy() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	for range 4 {
+		running.Go(func() {
+			for ctx.Err() == nil {
+				s.Client.Do(ctx, "DEBUG", "SLEEP", 0.001)
+			}
+		})
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
 // Info returns one field of INFO.
 func (s *RedisServer) Info(section, field string) string {
 	text, err := s.Client.Info(context.Background(), section).Result()

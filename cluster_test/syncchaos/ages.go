@@ -65,7 +65,7 @@ func RunAges(t testing.TB, o Options) Ages {
 		r.readers = append(r.readers, harness.Exec(t, o.Writer, filepath.Join(w.dir, name+".log"), env))
 	}
 	r.awaitTrust()
-	faults := []func() string{r.freezeAll, r.stopAll, r.pauseDelivery, r.lockFollower, r.lockOutOfRedis, r.changeLeader, r.killTracking,
+	faults := []func() string{r.freezeAll, r.stopAll, r.pauseDelivery, r.lockFollower, r.lockOutOfRedis, r.changeLeader, r.killReaderConnections,
 		r.freezeMemoryReader}
 	if o.For >= longRun {
 		faults = append(faults, r.changeLeader, r.changeLeader, r.changeLeader, r.changeLeader, r.stopReader, r.freezeRedis, r.freezeAllAndMySQL)
@@ -209,15 +209,9 @@ func (r *ageRun) lockOutOfRedis() string {
 	return r.endure("the leader locked out of Redis")
 }
 
-func (r *ageRun) killTracking() string {
-	killed := 0
-	for line := range strings.Lines(fmt.Sprint(r.world.redis.Do("CLIENT", "LIST"))) {
-		if strings.Contains(line, "name=quiesce-tracking") {
-			r.world.redis.Do("CLIENT", "KILL", "ID", strings.TrimPrefix(strings.Fields(line)[0], "id="))
-			killed++
-		}
-	}
-	return fmt.Sprintf("%d tracking connections killed", killed)
+// killReaderConnections spares the nodes, which have an account of their own.
+func (r *ageRun) killReaderConnections() string {
+	return fmt.Sprintf("%v connections of the readers killed", r.world.redis.Do("CLIENT", "KILL", "USER", "default"))
 }
 
 func (r *ageRun) freezeMemoryReader() string {

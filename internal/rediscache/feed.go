@@ -135,7 +135,18 @@ func (f *Feed) Reported() (names []string) {
 }
 
 // Poll receives the reports of all writes that the servers have acknowledged so far.
+//
+// That takes two round trips. Redis sends its reports at the end of each turn of its event loop, and its I/O threads may acknowledge a
+// write before that. So the first reply can overtake a report. The second command runs in a later turn, and its reply cannot.
 func (f *Feed) Poll(ctx context.Context) error {
+	if err := f.Receive(ctx); err != nil {
+		return err
+	}
+	return f.Receive(ctx)
+}
+
+// Receive receives the reports that the servers have sent so far, so that they need not buffer them.
+func (f *Feed) Receive(ctx context.Context) error {
 	err := atOnce(len(f.conns), func(at int) error { return f.conns[at].Time(ctx).Err() })
 	if err != nil {
 		return f.fail(ctx, "track keys", err)

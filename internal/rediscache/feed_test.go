@@ -1,11 +1,17 @@
 package rediscache
 
 import (
+	"bufio"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 const (
@@ -113,5 +119,56 @@ func TestFeed_GivesUpOnAReportThatNeverEnds(t *testing.T) {
 	}
 	if err := feed.Poll(t.Context()); !errors.Is(err, ErrUnreachable) {
 		t.Errorf("Poll: %v, want %v", err, ErrUnreachable)
+	}
+}
+
+// With I/O threads, Redis 8 can acknowledge a write, and reply on another connection, before it reports the key.
+func TestFeed_PollHasEveryAcknowledgedWriteWithIOThreads(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	server := services.OwnRedis(t, "--io-threads", "4")
+	target, err := Open(Config{Name: "cache", Addr: proxy(t, server.Addr, forwardReportsLate)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer target.Close()
+	feed, err := target.BeginFeed(t.Context(), "page:")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer feed.Close()
+	defer server.KeepBusy()()
+
+	const writes = 100
+	missed := 0
+	for i := range writes {
+		key := fmt.Sprint("page:", i)
+		server.Do("SET", key, "x")
+		if err := feed.Poll(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if !slices.Contains(feed.Reported(), key) {
+			missed++
+		}
+	}
+	if missed > 0 {
+		t.Errorf("%d of %d polls lack a key that was written before, want none", missed, writes)
+	}
+}
+
+// forwardReportsLate sends each report in a packet of its own, as a network may. go-redis reads on if a report comes with a reply.
+func forwardReportsLate(client io.Writer, server io.Reader) error {
+	lines := bufio.NewReader(server)
+	for {
+		line, err := lines.ReadBytes('\n')
+		if err != nil {
+			return err
+		}
+		if line[0] == '>' {
+			time.Sleep(5 * time.Millisecond)
+		}
+		if _, err := client.Write(line); err != nil {
+			return err
+		}
 	}
 }

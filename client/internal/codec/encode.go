@@ -178,6 +178,11 @@ func (c *Codec[V]) Difference(a, b *V) string {
 	return path[min(1, len(path)):]
 }
 
+// Equal reports whether two values have the same encoding.
+func (c *Codec[V]) Equal(a, b *V) bool {
+	return equal(c.shape, reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem())
+}
+
 func difference(s *shape, a, b reflect.Value) string {
 	switch {
 	case s.kind == kindPointer && !a.IsNil() && !b.IsNil():

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -114,9 +112,6 @@ func TestInMemory_ForgetsWhatRedisHasLost(t *testing.T) {
 			lose(server)
 			m.change(server, "after "+name)
 			m.awaitMemory()
-			if resets := m.cache.Stats().MemoryResets; (resets == 0) != (name == "eviction") {
-				t.Errorf("%d resets were counted, want some unless the keys were evicted", resets)
-			}
 		})
 	}
 }
@@ -138,63 +133,39 @@ func TestInMemory_CopyExpiresWithItsKey(t *testing.T) {
 	})
 }
 
-// freezable is a connection that loses its writes while it is frozen, if it tracks keys.
-type freezable struct {
-	net.Conn
-	frozen *atomic.Bool
-	tracks bool
-}
-
-func (c *freezable) Write(b []byte) (int, error) {
-	c.tracks = c.tracks || strings.Contains(string(b), "TRACKING")
-	if c.tracks && c.frozen.Load() {
-		return len(b), nil
-	}
-	return c.Conn.Write(b)
-}
-
-func TestInMemory_ReadsFromRedisWithinTheDeadlineWhileTrackingHangs(t *testing.T) {
-	t.Parallel()
-	server := services.OwnRedis(t)
-	var frozen atomic.Bool
-	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-		return &freezable{Conn: conn, frozen: &frozen}, err
-	}
-	m := newRemembering(t, redis.NewClient(&redis.Options{Addr: server.Addr, Dialer: dial}), redisquiesce.AnswerWithin(time.Hour))
-
-	frozen.Store(true)
-	m.value.Store(1)
-	m.loads.Store(0)
-	server.Do("DEL", "n:1")
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	for range 50 {
-		if got, err := m.numbers.Get(ctx, 1); got != 1 || err != nil || m.loads.Load() != 1 {
-			t.Fatalf("the value is %d after %d loads, want 1 after one: %v", got, m.loads.Load(), err)
-		}
-	}
-}
-
-func TestInMemory_RefusedTrackingIsLoggedOnceAndADrainEndsItsConnection(t *testing.T) {
+func TestInMemory_CountsItsHitsAndAsksNothingOfRedisButReads(t *testing.T) {
 	t.Parallel()
 	b := newBounded(t, redisquiesce.InMemory(1<<20)).publish("n:{id}")
 	m := &remembering{T: t, cache: b.cache, numbers: b.numbers(redisquiesce.MaxStale(time.Hour))}
 	m.awaitMemory()
+
 	b.wantMetrics(fmt.Sprint("cache_memory_hits_total ", b.cache.Stats().MemoryHits), "cache_memory_resets_total 0")
-
-	b.server.Do("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-client|tracking")
-	b.cache = b.cacheOn(redis.NewClient(&redis.Options{Addr: b.server.Addr, Username: "app", Password: "secret"}), redisquiesce.InMemory(1<<20))
-	read := b.getter(redisquiesce.MaxStale(time.Hour))
-	b.awaitHit(read, 0)
-	b.awaitLog("cannot track keys")
-	b.awaitHit(read, 0)
-	if n := b.said("cannot track keys"); n != 1 {
-		t.Errorf("the log has %d warnings, want 1", n)
+	for _, field := range []string{"tracking_clients", "pubsub_channels", "tracking_total_items"} {
+		if n := b.server.Info("all", field); n != "0" {
+			t.Errorf("Redis has %s %s, want 0", field, n)
+		}
 	}
+}
 
-	<-b.stop()
-	harness.Until(t, "the tracking connection to end", func() bool { return b.server.Info("clients", "tracking_clients") == "0" })
+// With I/O threads, Redis acknowledges a write before it tells other connections about it.
+func TestInMemory_IsNeverStaleWithIOThreads(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	server := services.OwnRedis(t, "--io-threads", "4")
+	m := newRemembering(t, redis.NewClient(&redis.Options{Addr: server.Addr}))
+	writer := newCache(t, server.Client)
+	keys := []string{"n:1"}
+	for i := range 99 {
+		keys = append(keys, fmt.Sprint("n:other:", i))
+	}
+	defer server.KeepBusy()()
+
+	for range 100 {
+		want := m.value.Add(1)
+		must(t, writer.Invalidate(t.Context(), keys...))
+		wantCounter(t, m.numbers, want, "after the invalidation")
+		wantCounter(t, m.numbers, want, "after the fill")
+	}
 }
 
 func TestInMemory_FollowsAFailoverBySentinels(t *testing.T) {
@@ -203,14 +174,6 @@ func TestInMemory_FollowsAFailoverBySentinels(t *testing.T) {
 	set := services.OwnSentinels(t)
 	rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: set.Name, SentinelAddrs: set.Addrs})
 	m := newRemembering(t, rdb)
-
-	for range 300 {
-		wantCounter(t, m.numbers, 0, "before the failover")
-	}
-	var calls int
-	if _, err := fmt.Sscanf(set.Primary.Info("commandstats", "cmdstat_client|info"), "calls=%d", &calls); err != nil || calls > 100 {
-		t.Errorf("300 hits have sent CLIENT INFO %d times, want it about once a second: %v", calls, err)
-	}
 
 	set.Failover()
 	harness.Until(t, "the client to follow", func() bool {
@@ -237,6 +200,36 @@ func TestInMemory_FollowsMovedSlotsAndAFailoverInACluster(t *testing.T) {
 	m.awaitMemory()
 	if got, err := m.numbers.GetMany(t.Context(), []int{1, 2, 3, 4, 5, 6}, nil); err != nil || got[6] != 2 {
 		t.Errorf("keys of several primaries are %v, want 2 each: %v", got, err)
+	}
+}
+
+func TestInMemory_HangingPrimaryHoldsUpNoReadOfAnother(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	cluster := services.OwnCluster(t)
+	rdb := redis.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs, ReadTimeout: time.Hour})
+	m := newRemembering(t, rdb, redisquiesce.AnswerWithin(time.Hour))
+	id := 2
+	for cluster.Owner(fmt.Sprint("n:", id)) == cluster.Owner("n:1") {
+		id++
+	}
+	hanging := cluster.Primaries[cluster.Owner(fmt.Sprint("n:", id))]
+
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	hanging.Freeze()
+	defer hanging.Thaw()
+	for turn := range 20 {
+		var results []<-chan fetched
+		for other := range 3 {
+			readers.Go(func() {
+				_, _ = m.cache.Fetch(t.Context(), fmt.Sprintf("{n:%d}%d:%d", id, turn, other), time.Hour, newTruth("row").load)
+			})
+			results = append(results, store{T: t}.beginGet(m.numbers))
+		}
+		for _, result := range results {
+			store{T: t}.wantResult(result, "0", "a reader of a healthy primary")
+		}
 	}
 }
 

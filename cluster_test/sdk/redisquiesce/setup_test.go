@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 func TestNoCache_AlwaysLoadsAndNeedsNoRedis(t *testing.T) {
@@ -30,28 +30,6 @@ func TestNoCache_AlwaysLoadsAndNeedsNoRedis(t *testing.T) {
 		}
 		must(t, cache.Invalidate(t.Context(), "n:1"))
 	}
-}
-
-func TestACL_AdviceOfTheLogTurnsTheCacheOn(t *testing.T) {
-	t.Parallel()
-	b := newBounded(t).publish("n:{id}", "any:n")
-	b.server.Do("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@read", "+@write", "+@scripting", "+@connection")
-	b.cache = b.cacheOn(redis.NewClient(&redis.Options{Addr: b.server.Addr, Username: "app", Password: "secret"}), redisquiesce.InMemory(1<<20))
-	read := b.getter(redisquiesce.DependsOn("any:n"), redisquiesce.Strict(), redisquiesce.MaxStale(time.Hour))
-	b.want(read, 0, "without TIME")
-	b.awaitLog("ACL SETUSER NAME")
-
-	log, err := os.ReadFile(b.log)
-	must(t, err)
-	command := []any{"ACL", "SETUSER", "app", "resetkeys", "-@all"}
-	for rule := range strings.FieldsSeq(regexp.MustCompile(`SETUSER NAME ([^"]*)`).FindStringSubmatch(string(log))[1]) {
-		command = append(command, rule)
-	}
-	b.server.Do(command...)
-	harness.Until(t, "a hit from memory", func() bool {
-		b.want(read, 0, "with the advised rules")
-		return b.cache.Stats().MemoryHits > 0
-	})
 }
 
 func TestStrict_IsWarnedByTheFailedBarrierOfAWorker(t *testing.T) {
@@ -86,7 +64,9 @@ func TestStrict_RefusedNoteIsSentAgain(t *testing.T) {
 	defer cancel()
 	_ = b.app.Barrier(ctx)
 	b.awaitLog("Redis refuses the note")
-	b.server.Do("ACL", "SETUSER", "default", "+@all")
+	log, err := os.ReadFile(b.log)
+	must(t, err)
+	deployment{servers: []*services.RedisServer{b.server}}.do(strings.Replace(printedAdvice.FindString(string(log)), "NAME", "default", 1))
 	harness.Until(t, "the note", func() bool { return b.server.Do("HGET", api.WatermarksKey, api.UnconfirmedField) != before })
 }
 

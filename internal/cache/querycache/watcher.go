@@ -168,7 +168,7 @@ func (w *watcher) awaitRequest(ctx context.Context, feed *rediscache.Feed) error
 			return ctx.Err()
 		case <-w.wake:
 		case <-poll.C:
-			if err := feed.Poll(ctx); err != nil {
+			if err := feed.Receive(ctx); err != nil {
 				return err
 			}
 			if err := w.collect(ctx, feed, feed.Reported()); err != nil {

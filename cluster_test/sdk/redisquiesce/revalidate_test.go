@@ -1,0 +1,231 @@
+package redisquiesce_test
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+)
+
+const (
+	pageBytes   = 50_000
+	headerBytes = 18
+	settleFor   = 1100 * time.Millisecond // a little more than a copy needs until its header is enough
+)
+
+type largePage struct {
+	Text    string
+	Version int64
+}
+
+// largePages is a process with InMemory, and one cache of large values under the keys page:{id}.
+type largePages struct {
+	*testing.T
+	version *atomic.Int64
+	cache   *redisquiesce.Cache
+	pages   *redisquiesce.Typed[int, largePage]
+}
+
+func newLargePages(t *testing.T, rdb redis.UniversalClient, version *atomic.Int64) largePages {
+	t.Cleanup(func() { _ = rdb.Close() })
+	p := largePages{T: t, version: version, cache: newCache(t, rdb, redisquiesce.InMemory(1<<20))}
+	var err error
+	p.pages, err = redisquiesce.NewTyped(p.cache, "page:{id}", time.Hour, func(context.Context, int) (largePage, error) {
+		return largePage{strings.Repeat("x", pageBytes), version.Load()}, nil
+	}, redisquiesce.CheckShare(0))
+	must(t, err)
+	return p
+}
+
+// wantCurrent may be called while the version rises.
+func (p largePages) wantCurrent(oldest int64, when string) {
+	p.Helper()
+	if got, err := p.pages.Get(p.Context(), 1); got.Version < oldest || len(got.Text) != pageBytes || err != nil {
+		p.Errorf("%s, the page has version %d and %d bytes, want version %d: %v", when, got.Version, len(got.Text), oldest, err)
+	}
+}
+
+// settle reads the page until its header is enough.
+func (p largePages) settle() {
+	p.Helper()
+	for _, pause := range []time.Duration{0, 0, settleFor} {
+		time.Sleep(pause)
+		p.wantCurrent(p.version.Load(), "without a change")
+	}
+}
+
+func bytesSentBy(t *testing.T, server *services.RedisServer) int {
+	n, err := strconv.Atoi(server.Info("stats", "total_net_output_bytes"))
+	must(t, err)
+	return n
+}
+
+func TestInMemory_ChecksALargeValueByItsHeaderAndSeesEachChange(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		rule      string
+		isRing    bool
+		isRefill  bool
+		wantWhole bool
+	}{
+		"a deleted key":               {rule: "+getrange"},
+		"a fill of another instance":  {rule: "+getrange", isRefill: true},
+		"a Ring":                      {rule: "+getrange", isRefill: true, isRing: true},
+		"an account without GETRANGE": {rule: "-getrange", isRefill: true, wantWhole: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := services.OwnRedis(t)
+			server.Do("ACL", "SETUSER", "default", c.rule)
+			var rdb redis.UniversalClient = redis.NewClient(&redis.Options{Addr: server.Addr})
+			other := newLargePages(t, rdb, new(atomic.Int64))
+			if c.isRing {
+				rdb = redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"only": server.Addr}})
+			}
+			p := newLargePages(t, rdb, other.version)
+			p.settle()
+
+			before := bytesSentBy(t, server)
+			p.wantCurrent(0, "with a settled copy")
+			if n := bytesSentBy(t, server) - before; (n > pageBytes) != c.wantWhole {
+				t.Errorf("a hit takes %d bytes, want the whole value: %t", n, c.wantWhole)
+			}
+
+			p.version.Store(1)
+			server.Do("DEL", "page:1")
+			if c.isRefill {
+				other.wantCurrent(1, "on the other instance")
+			}
+			p.wantCurrent(1, "after the change")
+			if stats := p.cache.Stats(); stats.Errors > 0 || (stats.Loads == 1) != c.isRefill {
+				t.Errorf("got %+v, want no errors, and a second load only if nobody else has filled the key", stats)
+			}
+		})
+	}
+}
+
+func TestInMemory_TellsTwoFillsWithTheSameHeaderApart(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	p := newLargePages(t, redis.NewClient(&redis.Options{Addr: server.Addr}), new(atomic.Int64))
+	other := newLargePages(t, redis.NewClient(&redis.Options{Addr: server.Addr}), p.version)
+	other.wantCurrent(0, "at first")
+	p.wantCurrent(0, "at first")
+	header := server.Do("GETRANGE", "page:1", 0, headerBytes-1)
+
+	// The next load has begun in the same millisecond, and has drawn the same random bits.
+	p.version.Store(1)
+	server.Do("DEL", "page:1")
+	other.wantCurrent(1, "after the change")
+	server.Do("SETRANGE", "page:1", 0, header)
+
+	time.Sleep(settleFor) // age alone must not settle the first copy
+	p.wantCurrent(1, "after a fill with the same header")
+}
+
+func TestInMemory_ComparesTheBytesOfAFetchWholeEvenIfTheyLookLikeAHeader(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	p := newLargePages(t, redis.NewClient(&redis.Options{Addr: server.Addr}), new(atomic.Int64))
+	p.settle()
+
+	server.Do("APPEND", "page:1", "the end")
+	if got := (store{T: t}).fetch(p.cache, "page:1", nil); !strings.HasSuffix(got, "the end") {
+		t.Errorf("the value ends in %q, want the appended text", got[len(got)-7:])
+	}
+}
+
+func TestInMemory_IsNeverStaleWhileASlotMovesOrAPrimaryFailsOver(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	cluster := services.OwnCluster(t)
+	connect := func() redis.UniversalClient {
+		return redis.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs})
+	}
+	p := newLargePages(t, connect(), new(atomic.Int64))
+	writer := connect()
+	defer writer.Close()
+
+	var confirmed atomic.Int64
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	var stopped atomic.Bool
+	defer stopped.Store(true)
+	for range 4 {
+		readers.Go(func() {
+			for ; !stopped.Load() && !t.Failed(); time.Sleep(2 * time.Millisecond) {
+				p.wantCurrent(confirmed.Load(), "during the changes")
+			}
+		})
+	}
+
+	from := cluster.Owner("page:1")
+	to := (from + 1) % len(cluster.Primaries)
+	moveHalfBack := func() {
+		cluster.BeginMigration("page:1", from)
+		_, port, _ := strings.Cut(cluster.Primaries[from].Addr, ":")
+		cluster.Primaries[to].Do("MIGRATE", "127.0.0.1", port, "page:1", 0, 5000)
+	}
+	for _, step := range []struct {
+		name string
+		take func()
+	}{
+		{"after the slot has moved", func() { cluster.Migrate("page:1", to) }},
+		{"after the failover", func() { cluster.Failover(to) }},
+		{"while the slot moves", moveHalfBack},
+	} {
+		p.settle()
+		step.take()
+		p.wantCurrent(confirmed.Load(), step.name)
+
+		// Redis refuses the script of Invalidate while the key and its guard are on different primaries.
+		version := p.version.Add(1)
+		harness.Eventually(t, patience, "a deletion "+step.name, func() error { return writer.Del(t.Context(), "page:1").Err() })
+		confirmed.Store(version)
+		p.wantCurrent(version, step.name)
+	}
+}
+
+func TestNested_HitReadsOnlyTheHeadersOfInnerValues(t *testing.T) {
+	t.Parallel()
+	const valueBytes = 100_000
+	server := services.OwnRedis(t)
+
+	for _, c := range []struct {
+		memory int64
+		rule   string
+	}{{0, "+getrange"}, {valueBytes, "+getrange"}, {0, "-getrange"}, {valueBytes, "-getrange"}} {
+		server.Do("FLUSHALL")
+		server.Do("ACL", "SETUSER", "default", c.rule)
+		cache := newCache(t, server.Client, redisquiesce.InMemory(c.memory))
+		users, err := redisquiesce.NewTyped(cache, "user:{id}", time.Hour, func(context.Context, int) ([]byte, error) { return make([]byte, valueBytes), nil })
+		must(t, err)
+		var loads atomic.Int64
+		posts := newCounters(t, cache, "post:{id}", func(ctx context.Context, _ int) (int64, error) {
+			_, _ = cache.Fetch(ctx, "text", time.Hour, newTruth("a text that is longer than a header").load)
+			_, err := users.GetMany(ctx, idsBelow(3), nil)
+			return loads.Add(1), err
+		})
+
+		for i, change := range [][]any{{"PING"}, {"DEL", "user:2"}, {"APPEND", "text", "!"}} {
+			server.Do(change...)
+			wantCounter(t, posts, int64(i+1), fmt.Sprint("after ", change))
+			before := bytesSentBy(t, server)
+			wantCounter(t, posts, int64(i+1), "without a change")
+			if n := bytesSentBy(t, server) - before; c.rule == "+getrange" && n > valueBytes/10 || cache.Stats().Errors > 0 {
+				t.Errorf("%v: a hit takes %d bytes, want far less than an inner value, and no errors: %+v", c, n, cache.Stats())
+			}
+		}
+	}
+}
