@@ -9,7 +9,7 @@ import (
 type place struct {
 	key, field string
 	header     bool // only the first headerBytes of the string, which are empty if it is missing
-	mayBeLarge bool // it is the whole of a string that is not known to be small
+	mayBeLarge bool // it is the whole of a string that is large, or of an unknown size
 }
 
 func keysOfPlaces(places []place) []string {

@@ -19,6 +19,10 @@ const (
 	// smallBytesMax is the size up to which a value is always fetched whole. That costs hardly more than its header, and a change
 	// needs no second round trip.
 	smallBytesMax = 1 << 10
+
+	// largeBytesMin is the size from which readers wait for a fetch of the same value to end, instead of sending another one. Waiting
+	// can add a round trip, which costs more than fetching a smaller value twice.
+	largeBytesMin = 32 << 10
 )
 
 // read returns what Redis had in each place at some time after the call.
@@ -36,7 +40,7 @@ func (c *Cache) read(ctx context.Context, l *lookup, places []place) []answer {
 
 			// The bytes of a Fetch may look like a header by chance.
 			p.header = copies[i].isSettled && l.isTyped() && !c.lacksGetRange.Load()
-			p.mayBeLarge = !p.header && !copies[i].isSmall()
+			p.mayBeLarge = !p.header && copies[i].mayBeLarge()
 		}
 		asked[i] = p
 	}
@@ -61,6 +65,9 @@ func (c *Cache) read(ctx context.Context, l *lookup, places []place) []answer {
 func (p place) isWholeString() bool { return p.field == "" && !p.header }
 
 func (i item) isSmall() bool { return !i.at.IsZero() && len(i.value) <= smallBytesMax }
+
+// mayBeLarge is also true without a copy, because the size of the value is then unknown.
+func (i item) mayBeLarge() bool { return i.at.IsZero() || len(i.value) >= largeBytesMin }
 
 // compare takes the answer for a whole value. It marks that answer if the copy was current, and otherwise replaces the copy.
 func (m *memory) compare(key string, kept item, a *answer, askedAt time.Time) {
