@@ -243,6 +243,7 @@ func BenchmarkMemoryHeap(b *testing.B) {
 					}
 				}
 			}
+			time.Sleep(time.Second) // until then, the runtime may keep the stopped timer of the last pipeline, and with it that pipeline's values
 			b.ReportMetric((liveHeap()-before)/limit, "heap/limit")
 			b.ReportMetric(float64(cache.Stats().MemoryBytes)/limit, "counted/limit")
 		})
