@@ -60,11 +60,11 @@ func GuardPrefix(prefix string) CacheOption { return func(o *cacheOptions) { o.g
 func LeaseFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.lease = d } }
 
 // WaitFor sets how long callers wait for another process's load, or for a token, before they load the value themselves:
-// 3 s by default, and at most a third of the time that a caller has. They then take whichever result comes first.
+// 3 s by default, and at most a third of the time that a caller has. They can still get the other result if it comes first.
 func WaitFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.wait = d } }
 
 // LoadFor limits one load: 10 s by default. No caller's context ends a load, because others may wait for it. If a loader
-// ignores its context and runs longer, the Cache logs that, and all callers but the first start a new load.
+// ignores its context and runs longer, the Cache logs that, and new callers start a new load.
 func LoadFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.load = d } }
 
 // AnswerWithin sets how long Redis may take to answer before it counts as down: 500 ms by default. A caller with a

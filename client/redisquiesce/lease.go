@@ -250,7 +250,9 @@ func (j *job) load(ctx context.Context, tasks []*task, count *atomic.Uint64) boo
 
 		for i, t := range part {
 			t.finish(result{entry: entries[i], err: err, ofBatch: j.loadBatch != nil, readAt: cmp.Or(t.leasedAt, began), prefix: t.prefix})
-			j.cache.remember(&t.request, entries[i])
+			if j.overtaken.Err() == nil { // a canceled loader may return a fallback, or a part of its rows
+				j.cache.remember(&t.request, entries[i])
+			}
 		}
 
 		// A loader may ignore its context, and must not go through a whole batch for nobody.

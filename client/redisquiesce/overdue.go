@@ -5,14 +5,20 @@ import (
 	"time"
 )
 
-// overdueAfter is how long a loader has to return after LoadFor has ended its context.
-const overdueAfter = 100 * time.Millisecond
+const (
+	// overdueAfter is how long a loader has to return after LoadFor has ended its context.
+	overdueAfter = 100 * time.Millisecond
 
-// abandon is called for a loader that ignores its context, and may hang for good. From then on it holds up only the job's owner, as it
-// would without a cache. Its result is still stored if its lease lasts.
+	// Callers that have joined a load wait this many times LoadFor more. Otherwise a loader that is always a little too slow would
+	// serve only its owner, and each of them would load in turn.
+	overdueWaitFactor = 2
+)
+
+// abandon is called for a loader that ignores its context, and may hang for good. New callers no longer join it, and soon it holds up
+// only the job's owner, as it would without a cache. Its result is still stored if its lease lasts.
 func (j *job) abandon(key string) {
 	c := j.cache
-	c.o.log.Warn("a loader is still running after LoadFor, so other callers start a new load; "+
+	c.o.log.Warn("a loader is still running after LoadFor, so new callers start a new load; "+
 		"pass the loader's context to each query, or raise LoadFor and LeaseFor", "key", key, "load_for", c.o.load)
 
 	c.mu.Lock()
@@ -20,6 +26,17 @@ func (j *job) abandon(key string) {
 	j.unshareLocked(j.tasks)
 	j.freeExtraSlot(context.DeadlineExceeded)
 	j.markExclusive()
+}
+
+// awaitOverdue lets a caller that has joined an exclusive job wait a little longer. It returns at once if the job is private.
+func (j *job) awaitOverdue(ctx context.Context) {
+	select {
+	case <-j.done.Done():
+	case <-j.overtaken.Done():
+	case <-j.private.Done():
+	case <-ctx.Done():
+	case <-time.After(overdueWaitFactor * j.cache.o.load):
+	}
 }
 
 // freeExtraSlot takes the outage that the job has met, or nil. The caller holds Cache.mu.

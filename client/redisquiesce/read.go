@@ -276,6 +276,10 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 	if !isOwner {
 		turnedExclusive = t.job.exclusive.Done()
 	}
+	var overtaken <-chan struct{}
+	if !isOwner || !t.job.hasOwnersLoader() {
+		overtaken = t.job.overtaken.Done()
+	}
 
 	// Two loaders of a cycle may have joined each other's jobs. A load of its own lets one of them notice that.
 	var maybeCycle <-chan time.Time
@@ -285,19 +289,17 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 
 	select {
 	case <-t.job.done.Done():
-	case <-t.job.overtaken.Done():
+	case <-overtaken:
 	case <-turnedExclusive:
+		t.job.awaitOverdue(ctx)
 	case <-maybeCycle:
 		r.alone = true
 	case <-ctx.Done():
 	}
 
-	// The job is looked at first, because its load fails as soon as it is overtaken.
-	isDone := t.job.done.Err() != nil
-	if t.job.overtaken.Err() != nil {
-		t = t.rival
-	} else if !isDone {
-		return t.job.running.Load().explain(context.Cause(ctx))
+	joined := t.job
+	if t = t.winner(ctx, isOwner); t == nil {
+		return joined.running.Load().explain(context.Cause(ctx))
 	}
 
 	r.redisSilent = r.redisSilent || isOwner && t.job.redisSilent

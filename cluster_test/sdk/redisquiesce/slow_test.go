@@ -25,7 +25,7 @@ func hangingOnce(t *testing.T) (load loader, hangs <-chan struct{}) {
 	}, began
 }
 
-func TestLoadFor_LoaderThatIgnoresItHoldsUpOnlyItsOwnCaller(t *testing.T) {
+func TestLoadFor_LoaderThatIgnoresItHoldsUpOnlyItsOwnCallerForLong(t *testing.T) {
 	t.Parallel()
 	b := newBounded(t, redisquiesce.LoadFor(shortBound), redisquiesce.LeaseFor(shortBound))
 	s := store{T: t}
@@ -77,22 +77,81 @@ func (o ownLoad) load(ctx context.Context, _ int) (int64, error) {
 	return -1, ctx.Err()
 }
 
+func TestLoadFor_LoaderThatIsALittleTooSlowStillServesItsWaiters(t *testing.T) {
+	t.Parallel()
+	b := newBounded(t, redisquiesce.LoadFor(2*time.Second), redisquiesce.LeaseFor(time.Hour), redisquiesce.WaitFor(10*time.Millisecond))
+	s := store{T: t}
+	var loads atomic.Int64
+	began, mayEnd := make(chan struct{}), make(chan struct{})
+	numbers := newCounters(t, b.cache, "n:{id}", func(context.Context, int) (int64, error) {
+		n := loads.Add(1)
+		if n == 1 {
+			close(began)
+			<-mayEnd
+		}
+		return n, nil
+	}, redisquiesce.MaxStale(0))
+
+	s.beginGet(numbers)
+	s.wait("the first load", began)
+	joined := s.beginGet(numbers)
+	b.awaitLog("still running after LoadFor")
+	time.Sleep(shortBound) // in which a caller that had left would have loaded
+	close(mayEnd)
+	s.wantResult(joined, "1", "a caller that has joined the load")
+}
+
+type read = func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error)
+
+// beginRace lets a waiter begin its own load, and then lets the holder of the lease store 7.
+func beginRace(ctx context.Context, t *testing.T, read read, own ownLoad) (s store, waiter <-chan fetched) {
+	s = newStore(t)
+	begin := func(ctx context.Context, load loader) <-chan fetched {
+		cache := s.process(redisquiesce.WaitFor(10*time.Millisecond), redisquiesce.LoadFor(time.Hour), redisquiesce.LeaseFor(time.Hour))
+		result := make(chan fetched, 1)
+		go func() {
+			value, err := read(ctx, t, cache, s.prefix, load)
+			result <- fetched{fmt.Sprint(value), err}
+		}()
+		return result
+	}
+
+	holds := make(chan struct{})
+	holder := begin(t.Context(), func(context.Context, int) (int64, error) {
+		close(holds)
+		<-own.began
+		return 7, nil
+	})
+	s.wait("the holder's load", holds)
+
+	waiter = begin(ctx, own.load)
+	s.wantResult(holder, "7", "the holder")
+	return s, waiter
+}
+
 func TestWaiter_TakesTheStoredValueIfThatComesBeforeItsOwn(t *testing.T) {
 	t.Parallel()
-	type read = func(t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error)
+	own := newOwnLoad()
+	s, waiter := beginRace(t.Context(), t, func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
+		return newCounters(t, cache, prefix+"{id}", load).Get(ctx, 1)
+	}, own)
+	s.wantResult(waiter, "7", "the waiter")
+	s.wait("the end of the waiter's load", own.canceled)
+}
+
+// Such a loader may be using its caller's connection, which a cancellation would close.
+func TestWaiter_WithALoaderOfItsOwnTakesTheStoredValueWhenItsTimeIsUp(t *testing.T) {
+	t.Parallel()
 	for name, read := range map[string]read{
-		"Get": func(t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
-			return newCounters(t, cache, prefix+"{id}", load).Get(t.Context(), 1)
-		},
-		"a batch loader": func(t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
-			values, err := newCounters(t, cache, prefix+"{id}", load).GetMany(t.Context(), []int{1, 2}, func(ctx context.Context, _ []int) (map[int]int64, error) {
+		"a batch loader": func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
+			values, err := newCounters(t, cache, prefix+"{id}", load).GetMany(ctx, []int{1, 2}, func(ctx context.Context, _ []int) (map[int]int64, error) {
 				n, err := load(ctx, 1)
 				return map[int]int64{1: n, 2: n}, err
 			})
 			return values[2], err
 		},
-		"Fetch": func(t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
-			text, err := cache.Fetch(t.Context(), prefix+"1", time.Hour, func(ctx context.Context) ([]byte, error) {
+		"Fetch": func(ctx context.Context, _ *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
+			text, err := cache.Fetch(ctx, prefix+"1", time.Hour, func(ctx context.Context) ([]byte, error) {
 				n, err := load(ctx, 1)
 				return fmt.Append(nil, n), err
 			})
@@ -101,30 +160,41 @@ func TestWaiter_TakesTheStoredValueIfThatComesBeforeItsOwn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s, own := newStore(t), newOwnLoad()
-			begin := func(load loader) <-chan fetched {
-				cache := s.process(redisquiesce.WaitFor(10*time.Millisecond), redisquiesce.LoadFor(time.Hour), redisquiesce.LeaseFor(time.Hour))
-				result := make(chan fetched, 1)
-				go func() {
-					value, err := read(t, cache, s.prefix, load)
-					result <- fetched{fmt.Sprint(value), err}
-				}()
-				return result
+			own := newOwnLoad()
+			ctx, timeIsUp := context.WithCancel(t.Context())
+			defer timeIsUp()
+			s, waiter := beginRace(ctx, t, read, own)
+
+			select {
+			case <-own.canceled:
+				t.Fatal("the loader was canceled")
+			case got := <-waiter:
+				t.Fatalf("the waiter has returned %v while its loader runs", got)
+			case <-time.After(3 * time.Second): // many polls
 			}
-
-			holds := make(chan struct{})
-			holder := begin(func(context.Context, int) (int64, error) {
-				close(holds)
-				<-own.began
-				return 7, nil
-			})
-			s.wait("the holder's load", holds)
-
-			s.wantResult(begin(own.load), "7", "the waiter")
-			s.wantResult(holder, "7", "the holder")
-			s.wait("the end of the waiter's load", own.canceled)
+			timeIsUp()
+			s.wantResult(waiter, "7", "the waiter")
 		})
 	}
+}
+
+func TestWaiter_RemembersNothingOfItsCanceledLoad(t *testing.T) {
+	t.Parallel()
+	own := newOwnLoad()
+	s, waiter := beginRace(t.Context(), t, func(ctx context.Context, t *testing.T, _ *redisquiesce.Cache, prefix string, load loader) (any, error) {
+		cache := newStore(t).process(redisquiesce.InMemory(1<<20), redisquiesce.WaitFor(10*time.Millisecond))
+		numbers := newCounters(t, cache, prefix+"{id}", func(ctx context.Context, id int) (int64, error) {
+			fallback, _ := load(ctx, id)
+			return fallback, nil
+		}, redisquiesce.AllowStale(time.Minute))
+
+		if n, err := numbers.Get(ctx, 1); n != 7 {
+			return n, err
+		}
+		time.Sleep(shortBound) // in which the canceled loader returns
+		return numbers.Get(ctx, 1)
+	}, own)
+	s.wantResult(waiter, "7", "the waiter's second read")
 }
 
 // newImpatientContest has a waiter that has begun its own load.
