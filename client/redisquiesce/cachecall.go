@@ -52,7 +52,7 @@ const pipelineMax = 100
 // get reads values without taking leases. The answer for a missing value has neither a word nor an error.
 func (c *Cache) get(ctx context.Context, places []place) []answer {
 	var answers []answer
-	for part := range slices.Chunk(places, pipelineMax) {
+	for _, part := range pipelines(places) {
 		if ctx.Err() != nil || !c.quiet.admits() {
 			return append(answers, unanswered(len(places)-len(answers), errSlow)...)
 		}

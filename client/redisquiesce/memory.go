@@ -35,6 +35,7 @@ type itemKey struct{ key, typeID string }
 type item struct {
 	value     []byte    // it must not be changed
 	at        time.Time // when a copy first arrived, or when a remembered result was current
+	size      size      // of a copy
 	isSettled bool      // see settleFor
 }
 
@@ -63,13 +64,12 @@ func weigh(k itemKey, i item) uint32 {
 	return uint32(itemOverheadBytes + len(k.key) + size)
 }
 
-// keep replaces the item of a key, or removes it if the new one is too large.
+// keep replaces the item of a key. Of a value that is too large, it keeps only the size.
 func (m *memory) keep(k itemKey, i item) {
-	if uint64(weigh(k, i)) <= m.limit/largestPart {
-		m.items.Set(k, i)
-	} else {
-		m.items.Invalidate(k)
+	if uint64(weigh(k, i)) > m.limit/largestPart {
+		i = item{size: i.size}
 	}
+	m.items.Set(k, i)
 }
 
 // bytes returns the size of all items, with their overhead. m may be nil.

@@ -9,7 +9,36 @@ import (
 type place struct {
 	key, field string
 	header     bool // only the first headerBytes of the string, which are empty if it is missing
-	mayBeLarge bool // it is the whole of a string that is large, or of an unknown size
+	size       size // of the answer, as far as InMemory knows it
+}
+
+type size uint8
+
+const (
+	sizeUnknown size = iota
+	sizeSmall        // up to smallBytesMax
+	sizeMedium
+	sizeLarge // from largeBytesMin
+)
+
+func (p place) mayBeLarge() bool { return p.size == sizeUnknown || p.size == sizeLarge }
+
+// pipelines splits places into parts of pipelineMax, or of many more if they are small. So a GetMany of copies needs one round trip.
+func pipelines(places []place) (parts [][]place) {
+	const weightOfOthers = 20
+	first, weight := 0, 0
+	for i, p := range places {
+		if p.size == sizeSmall {
+			weight++
+		} else {
+			weight += weightOfOthers
+		}
+		if isLast := i == len(places)-1; isLast || weight >= pipelineMax*weightOfOthers {
+			parts = append(parts, places[first:i+1])
+			first, weight = i+1, 0
+		}
+	}
+	return parts
 }
 
 func keysOfPlaces(places []place) []string {

@@ -20,8 +20,8 @@ const (
 	// needs no second round trip.
 	smallBytesMax = 1 << 10
 
-	// largeBytesMin is the size from which readers wait for a fetch of the same value to end, instead of sending another one. Waiting
-	// can add a round trip, which costs more than fetching a smaller value twice.
+	// largeBytesMin is the size from which a value gets a pipeline of its own, so that it delays no other. Its readers wait for a fetch
+	// to end instead of sending another one. That can add a round trip, which costs more than fetching a smaller value twice.
 	largeBytesMin = 32 << 10
 )
 
@@ -40,7 +40,10 @@ func (c *Cache) read(ctx context.Context, l *lookup, places []place) []answer {
 
 			// The bytes of a Fetch may look like a header by chance.
 			p.header = copies[i].isSettled && l.isTyped() && !c.lacksGetRange.Load()
-			p.mayBeLarge = !p.header && copies[i].mayBeLarge()
+			p.size = copies[i].size
+		}
+		if !p.isWholeString() {
+			p.size = sizeSmall
 		}
 		asked[i] = p
 	}
@@ -57,17 +60,22 @@ func (c *Cache) read(ctx context.Context, l *lookup, places []place) []answer {
 		}
 	}
 	if len(changed) > 0 {
-		c.readChanged(ctx, l, places, answers, changed)
+		c.readChanged(ctx, l, places, copies, answers, changed)
 	}
 	return answers
 }
 
 func (p place) isWholeString() bool { return p.field == "" && !p.header }
 
-func (i item) isSmall() bool { return !i.at.IsZero() && len(i.value) <= smallBytesMax }
-
-// mayBeLarge is also true without a copy, because the size of the value is then unknown.
-func (i item) mayBeLarge() bool { return i.at.IsZero() || len(i.value) >= largeBytesMin }
+func sizeOf(value []byte) size {
+	switch {
+	case len(value) <= smallBytesMax:
+		return sizeSmall
+	case len(value) < largeBytesMin:
+		return sizeMedium
+	}
+	return sizeLarge
+}
 
 // compare takes the answer for a whole value. It marks that answer if the copy was current, and otherwise replaces the copy.
 func (m *memory) compare(key string, kept item, a *answer, askedAt time.Time) {
@@ -78,10 +86,10 @@ func (m *memory) compare(key string, kept item, a *answer, askedAt time.Time) {
 			m.items.Invalidate(itemKey{key: key})
 		}
 	case !hasCopy || !bytes.Equal(kept.value, a.value):
-		m.keep(itemKey{key: key}, item{value: a.value, at: time.Now()})
+		m.keep(itemKey{key: key}, item{value: a.value, at: time.Now(), size: sizeOf(a.value)})
 	default:
 		a.local = true
-		maySettle := !kept.isSettled && !kept.isSmall() && hasHeader(kept.value)
+		maySettle := !kept.isSettled && kept.size != sizeSmall && hasHeader(kept.value)
 		if maySettle && askedAt.Sub(kept.at) >= settleFor {
 			kept.isSettled = true
 			m.keep(itemKey{key: key}, kept)
@@ -105,10 +113,10 @@ func (m *memory) compareHeader(key string, kept item, a *answer) bool {
 }
 
 // readChanged replaces the answers at some positions by those for the whole values.
-func (c *Cache) readChanged(ctx context.Context, l *lookup, places []place, answers []answer, positions []int) {
+func (c *Cache) readChanged(ctx context.Context, l *lookup, places []place, copies []item, answers []answer, positions []int) {
 	whole := make([]place, len(positions))
 	for i, at := range positions {
-		whole[i] = place{key: places[at].key, mayBeLarge: true}
+		whole[i] = place{key: places[at].key, size: copies[at].size}
 	}
 
 	for i, a := range c.getInTime(ctx, l, whole) {

@@ -116,8 +116,12 @@ func (c *Cache) join(values context.Context, places []place, seats []seat) {
 
 	r, wait, isForLarge := l.latest, gatherFor, false
 	for i, p := range places {
-		if fetching := l.large[p.key]; p.mayBeLarge && seats[i].lane == l && fetching != nil {
+		switch fetching := l.large[p.key]; {
+		case seats[i].lane != l:
+		case p.mayBeLarge() && fetching != nil:
 			r, wait, isForLarge = fetching, c.o.answer/largeWaitPart, true
+		case p.size == sizeLarge && !isForLarge:
+			r, isForLarge = nil, true
 		}
 	}
 
@@ -141,7 +145,7 @@ func (c *Cache) join(values context.Context, places []place, seats []seat) {
 		seats[i].round = r
 		seats[i].position = r.add(p, earliest)
 
-		if p.mayBeLarge {
+		if p.mayBeLarge() {
 			if l.large == nil {
 				l.large = map[string]*round{}
 			}
@@ -214,7 +218,7 @@ func (l *lane) end(r *round, answers []answer) {
 		l.latest = nil
 	}
 	for _, p := range r.places {
-		if p.mayBeLarge && l.large[p.key] == r {
+		if p.mayBeLarge() && l.large[p.key] == r {
 			delete(l.large, p.key)
 		}
 	}

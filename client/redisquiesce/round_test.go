@@ -151,3 +151,12 @@ func TestRound_ReadsNoPlaceBeforeTheFieldThatItFollows(t *testing.T) {
 		r.wantPipelines("first", "value guard value")
 	})
 }
+
+func TestPipelines_HoldManySmallPlacesAndFewOthers(t *testing.T) {
+	for of, want := range map[size]int{sizeSmall: 1, sizeUnknown: 10, sizeLarge: 10} {
+		places := slices.Repeat([]place{{size: of}}, 1000)
+		if parts := pipelines(places); len(parts) != want || len(slices.Concat(parts...)) != len(places) {
+			t.Errorf("1,000 places of size %d take %d pipelines, want %d", of, len(parts), want)
+		}
+	}
+}
