@@ -33,6 +33,9 @@ func (c *Cache) withACLAdvice(err error, key string) error {
 		keyRules = append(keyRules, keyRuleOf(template.(string)))
 	}
 	slices.Sort(keyRules)
+	if slices.Contains(keyRules, "~*") { // a key begins with a column or a hash tag, and Redis accepts no pattern after this one
+		keyRules = []string{"~*"}
+	}
 	return fmt.Errorf("%w; %s", err, aclAdvice(c.client, err, slices.Compact(keyRules)...))
 }
 

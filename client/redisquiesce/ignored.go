@@ -3,9 +3,9 @@ package redisquiesce
 import (
 	"context"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 )
 
 // ignoredDepthMax ends the search in a value of an application's own codec, which may have a cycle.
@@ -37,10 +37,13 @@ func (columns ignoredColumns) has(name string) bool {
 	return slices.ContainsFunc(columns, func(column string) bool { return strings.EqualFold(strings.ReplaceAll(column, "_", ""), name) })
 }
 
-// hasField also looks for the column in the field's tags, as in gorm:"column:read_count" or db:"read_count".
+// columnInTag matches a column in the tags of a field, as in gorm:"column:read_count" or db:"read_count". Other words in the tags of
+// GORM, such as size and index, are options.
+var columnInTag = regexp.MustCompile(`(?:\bcolumn:|\b(?:db|json|bun|sql):")([\pL\d_]+)`)
+
 func (columns ignoredColumns) hasField(field reflect.StructField) bool {
-	isSeparator := func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }
-	return columns.has(field.Name) || slices.ContainsFunc(strings.FieldsFunc(string(field.Tag), isSeparator), columns.has)
+	isIgnored := func(match []string) bool { return columns.has(match[1]) }
+	return columns.has(field.Name) || slices.ContainsFunc(columnInTag.FindAllStringSubmatch(string(field.Tag), -1), isIgnored)
 }
 
 // clear sets the fields of the columns to zero, in a value and in everything that it contains.
