@@ -15,6 +15,7 @@ import (
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/secret"
 )
 
 const (
@@ -262,6 +263,10 @@ func (d *dump) explain(ctx context.Context, err error) error {
 
 func serverError(err error) error {
 	refusal, ok := errors.AsType[*gomysql.MyError](err)
+	if ok {
+		refusal = &gomysql.MyError{Code: refusal.Code, State: refusal.State, Message: secret.MySQLMessage(refusal.Code, refusal.Message)}
+	}
+
 	switch {
 	case ok && refusal.Code == errorUnreadable:
 		return fmt.Errorf("%w (%s)", lost("the server has purged them, or cannot send them"), refusal.Message)

@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 const (
@@ -117,7 +119,7 @@ func (b *Board) describe(attempt Attempt, s streak) *api.Incident {
 		Cause:    Cause(attempt.Kind, s.err),
 		Next:     nextStep(s.err),
 		SinceMs:  uint64(time.Since(s.first).Milliseconds()),
-		Address:  b.Address(attempt.Kind, attempt.Server),
+		Address:  cmp.Or(rediscache.ServerOf(s.err), b.Address(attempt.Kind, attempt.Server)),
 		Error:    Quote(s.err),
 	}
 }

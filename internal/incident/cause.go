@@ -32,6 +32,7 @@ var causesByMySQLNumber = map[uint16]string{
 	1129: "MySQL has blocked this host after too many failed connections; flush its host cache",
 	1203: accountLimit,
 	1226: accountLimit,
+	1820: "the password of the MySQL account has expired; set a new one with ALTER USER, and give it to the nodes",
 }
 
 // causesByClass is searched in order, because some classes wrap later ones.

@@ -12,6 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/secret"
 )
 
 var (
@@ -66,6 +67,8 @@ var numbers = map[uint16]error{
 	1862: ErrDenied,       // the password has expired
 	3118: ErrDenied,       // account locked (MySQL)
 	4151: ErrDenied,       // account locked (MariaDB)
+	3955: ErrDenied,       // account blocked by failed logins (MySQL)
+	4150: ErrDenied,       // account blocked by failed logins (MariaDB)
 	1290: ErrNotPrimary,   // a write, and the server runs with --read-only
 	1836: ErrNotPrimary,   // a write, and the server is read-only
 	1040: ErrUnreachable,  // too many connections
@@ -91,7 +94,7 @@ var numbers = map[uint16]error{
 // the optional ones for good.
 var deniesData = map[uint16]bool{1044: true, 1142: true, 1143: true}
 
-// wrap names the source and classifies err. If ctx has ended, it returns the context's error, because that says nothing
+// wrap names the source, and filters and classifies err. If ctx has ended, it returns the context's error, because that says nothing
 // about the server.
 func (s *Source) wrap(ctx context.Context, err error) error {
 	if err == nil {
@@ -100,6 +103,7 @@ func (s *Source) wrap(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("source %s: %w", s.name, context.Cause(ctx))
 	}
+	err = filtered(err)
 	if sentinel := classify(err); sentinel != nil {
 		err = fmt.Errorf("%w: %w", sentinel, err)
 	}
@@ -110,6 +114,21 @@ func (s *Source) wrap(ctx context.Context, err error) error {
 		s.pool.awaitGrant()
 	}
 	return fmt.Errorf("source %s: %w", s.name, err)
+}
+
+// filtered returns err without the values that the server quotes in it. Such an error loses its wrappers, whose texts have the values too.
+func filtered(err error) error {
+	server, isServers := errors.AsType[*mysql.MySQLError](err)
+	if !isServers {
+		return err
+	}
+
+	safe := *server
+	safe.Message = secret.MySQLMessage(server.Number, server.Message)
+	if safe.Message == server.Message {
+		return err
+	}
+	return &safe
 }
 
 func classify(err error) error {

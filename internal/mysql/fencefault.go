@@ -72,7 +72,7 @@ func (o *OutboxSource) wrapProbe(ctx context.Context, err error) error {
 		return fault.cause
 	}
 
-	fault.Problem += " (" + err.Error() + ")"
+	fault.Problem += " (" + filtered(err).Error() + ")"
 	return fault
 }
 

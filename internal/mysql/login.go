@@ -20,17 +20,20 @@ const ErrorPasswordPolicy = 1819
 // loginRefusals has the texts for the server's refusals of a connection. %s is the setting with the address.
 var loginRefusals = map[uint16]string{
 	ErrorWrongPassword: "MySQL refuses the user name or the password in %s; correct them there, or in the password file that it names. " +
-		"If they are correct, check that the account may log in from this host, and that no anonymous account takes precedence",
+		"If they are correct, check that the account may log in from this host, and that no anonymous account takes precedence. " +
+		address.PasswordsFileHint,
 
 	1044: "the account in %s may not use its database, or MySQL has no such database; check the name, or grant the account SELECT on it",
 	1049: "MySQL has no database of the name in %s; check its spelling",
 	1130: "MySQL allows no account to log in from this host; create the account in %s for this host",
 	1524: "MySQL does not know the user in %s, or lacks its authentication plugin; check the user name",
 	1698: "the account in %s logs in by the socket and without a password; use an account that has a password",
-	1820: "the password of the account in %s must be changed; set a new one with ALTER USER",
+	1820: "the password of the account in %s has expired; set a new one with ALTER USER",
 	1862: "the password of the account in %s has expired; set a new one with ALTER USER",
 	3118: "the account in %s is locked; unlock it with ALTER USER ... ACCOUNT UNLOCK",
 	4151: "the account in %s is locked; unlock it with ALTER USER ... ACCOUNT UNLOCK",
+	3955: "the account in %s is blocked after too many failed logins; correct the password, and run ALTER USER ... ACCOUNT UNLOCK",
+	4150: "the account in %s is blocked after too many failed logins; correct the password, and run FLUSH PRIVILEGES",
 	3159: "MySQL accepts only encrypted connections; add ssl-mode=REQUIRED to %s",
 }
 
@@ -45,6 +48,7 @@ func (e explainer) Connect(ctx context.Context) (driver.Conn, error) {
 	if err == nil {
 		return conn, nil
 	}
+	err = filtered(err)
 
 	if caller, named := ctx.Value(databaseKey{}).(inDatabase); named {
 		e.setting = caller.setting

@@ -1,14 +1,7 @@
 package rediscache
 
 import (
-	"bufio"
-	"cmp"
 	"context"
-	"errors"
-	"io"
-	"net"
-	"strings"
-	"syscall"
 	"time"
 )
 
@@ -42,9 +35,6 @@ func (f *fleet) dialAgain(ctx context.Context) error {
 	l, fresh := f.current.Load(), newNode(f.config, f.config.Addr)
 	defer fresh.client.Close()
 	now, err := fresh.ask(ctx, fresh.client)
-	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
-		return cmp.Or(readRejection(ctx, f.config.Addr), err)
-	}
 	if err != nil {
 		return err
 	}
@@ -60,30 +50,6 @@ func (f *fleet) dialAgain(ctx context.Context) error {
 	if now.RunID != f.lastRun {
 		f.lastRun = now.RunID
 		f.deposed(l)
-	}
-	return nil
-}
-
-// rejection is an error reply that a server sends before any command. It implements redis.Error.
-type rejection string
-
-func (r rejection) Error() string { return string(r) }
-func (rejection) RedisError()     {}
-
-// readRejection returns why a server closes new connections at once, or nil if it does not say. A Redis with too many clients does
-// say so, but the client library takes that reply for a refusal of HELLO, and drops it.
-func readRejection(ctx context.Context, addr string) error {
-	const within, bytesMax = time.Second, 1 << 10
-	conn, err := (&net.Dialer{Timeout: within}).DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil
-	}
-	defer conn.Close()
-
-	_ = conn.SetReadDeadline(time.Now().Add(within))                            // it fails only if the read does too
-	line, _ := bufio.NewReader(io.LimitReader(conn, bytesMax)).ReadString('\n') // a part of the line will do
-	if reply, isError := strings.CutPrefix(strings.TrimSpace(line), "-"); isError {
-		return rejection(reply)
 	}
 	return nil
 }

@@ -66,7 +66,8 @@ var errorClasses = map[string]error{
 // scriptRefusals are how servers say, without a code, that a script may not use a command.
 var scriptRefusals = []string{"The user executing the script", "ACL failure in script", "command called from"}
 
-const maxClientsReply = "ERR max number of clients reached"
+// maxClientsReply is how the reply of a server with too many connections begins, also in a Redis Cluster.
+const maxClientsReply = "ERR max number of clients"
 
 // classify adds the class to err. It checks the caller's context first, because its end also looks like a network
 // timeout.
@@ -83,7 +84,7 @@ func classify(ctx context.Context, err error) error {
 	if errors.As(err, &reply) {
 		return fmt.Errorf("%w: %w", replyClass(reply.Error()), err)
 	}
-	if errors.Is(err, redis.ErrPoolTimeout) {
+	if errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, errMaxClients) {
 		return fmt.Errorf("%w: %w", ErrSnooze, err)
 	}
 	return fmt.Errorf("%w: %w", ErrUnreachable, err)
@@ -132,12 +133,12 @@ const CodeMaxClients = "MAXCLIENTS"
 
 // ErrorCode returns the code of the server's reply in an error, such as MISCONF. It returns "" for an unknown code, or without a reply.
 func ErrorCode(err error) string {
+	if errors.Is(err, errMaxClients) {
+		return CodeMaxClients
+	}
 	reply, refused := errors.AsType[redis.Error](err)
 	if !refused {
 		return ""
-	}
-	if strings.HasPrefix(reply.Error(), maxClientsReply) {
-		return CodeMaxClients
 	}
 
 	for word := range strings.FieldsSeq(reply.Error()) { // Redis 6 puts the code in the middle of a script's error

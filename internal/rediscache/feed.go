@@ -66,7 +66,7 @@ func (f *Feed) connect(ctx context.Context, at int, prefix string) (server Serve
 	options := clientOptions(f.target.config, f.layout.nodes[at].addr)
 	options.Protocol = 3 // only this one carries reports and replies on one connection
 	options.Dialer = feedDialer(options)
-	client := redis.NewClient(options)
+	client := newClient(f.target.config, options)
 	conn := client.Conn()
 
 	reports := &listener{prefix: prefix}

@@ -29,7 +29,7 @@ type node struct {
 }
 
 func newNode(config Config, addr string) *node {
-	return &node{addr: addr, client: redis.NewClient(clientOptions(config, addr))}
+	return &node{addr: addr, client: newClient(config, clientOptions(config, addr))}
 }
 
 // errNoOwner means that no server has the slot.
@@ -82,7 +82,7 @@ func newFleet(config Config) *fleet {
 		f.current.Store(&layout{nodes: []*node{f.pool(config.Addr)}})
 	case Sentinel:
 		for _, addr := range config.Addrs {
-			f.sentinels = append(f.sentinels, redis.NewSentinelClient(sentinelOptions(config, addr)))
+			f.sentinels = append(f.sentinels, newSentinelClient(sentinelOptions(config, addr)))
 		}
 	}
 	return f

@@ -8,6 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/tempo"
 )
 
@@ -218,7 +219,7 @@ func (f *Facts) whyPostponed(need fsm.Need) string {
 		why = "its keys become stale again after each repair, as if another program wrote them"
 	}
 	if last.Reason != "" {
-		why = "the last reconciliation ended early: " + last.Reason
+		why = "the last reconciliation ended early: " + secret.StoredError(last.Reason)
 	}
 	return fmt.Sprintf("%s, so the next one begins in %s", why, left.Round(time.Second))
 }
