@@ -256,6 +256,7 @@ func (o over) Status(ctx context.Context) api.Cluster {
 		out.LeaderURL = baseURL(o.tls, st.Leader.HTTPAddr)
 	}
 	out.Notices = st.Notices
+	out.Forming = st.Forming
 	out.Warnings, out.LeaderlessMs = st.Warnings, uint64(st.Leaderless.Milliseconds())
 	for _, n := range st.Asking {
 		out.Asking = append(out.Asking, api.AskingNode{ID: n.ID, PeerAddr: n.Addr})

@@ -16,6 +16,8 @@ type Cluster struct {
 
 	LeaderlessMs uint64 `json:"leaderless_ms,omitempty" doc:"Time since the responding node last knew a leader; absent if it knows one, or never has"`
 
+	Forming *Forming `json:"forming,omitempty" doc:"Present until the responding node has formed a cluster, or joined one"`
+
 	Asking   []AskingNode `json:"asking,omitempty" doc:"Nodes that ask to join and that the leader's configuration does not expect"`
 	Warnings []string     `json:"warnings,omitempty" doc:"What needs attention at the nodes: configurations that differ, overload, a slow disk, or dropped lines of the log"`
 	Notices  []string     `json:"notices,omitempty" doc:"What needs attention but should not stop a rolling restart, such as a failed reload of the configuration"`
@@ -40,6 +42,29 @@ type Allowance struct {
 const (
 	WayBackOpen   = "open"
 	WayBackClosed = "closed"
+)
+
+// Forming says what a node that belongs to no cluster yet is waiting for.
+type Forming struct {
+	Awaited []AwaitedNode `json:"awaited,omitempty" doc:"The expected nodes that cannot take part"`
+	Waiting string        `json:"waiting,omitempty" doc:"What else it waits for, such as its data directory, in words that may change"`
+}
+
+// AwaitedNode is an expected node without which a cluster cannot form.
+type AwaitedNode struct {
+	ID       string `json:"id"`
+	PeerAddr string `json:"peer_addr"`
+	Reason   string `json:"reason" doc:"Why it is not there, as a code such as unreachable, other_key or other_members. Later versions may add codes"`
+	Detail   string `json:"detail,omitempty" doc:"The error of the connection, or the setting of that node, for people"`
+}
+
+// Values of AwaitedNode.Reason.
+const (
+	AwaitedUnreachable  = "unreachable"
+	AwaitedOtherKey     = "other_key"     // it has none of the responding node's cluster keys
+	AwaitedOtherMembers = "other_members" // it expects another list of nodes
+	AwaitedOtherName    = "other_name"    // it has another name for the cluster
+	AwaitedRefuses      = "refuses"       // it has another version or another id, for example
 )
 
 // AskingNode is a node that waits to be admitted.

@@ -92,6 +92,11 @@ func clusterVerdict(cluster api.Cluster) error {
 }
 
 func writeCluster(w io.Writer, cluster api.Cluster) {
+	if cluster.Forming != nil && cluster.Leader == "" {
+		writeWhy(w, explain.Cluster(cluster), "")
+		return
+	}
+
 	leader := "none"
 	if cluster.Leader != "" {
 		leader = fmt.Sprintf("%s  %s", cluster.Leader, cluster.LeaderURL)

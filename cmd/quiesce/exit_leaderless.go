@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -64,7 +65,16 @@ func (c *cli) withoutLeader(err error) error {
 	}
 
 	if best == nil {
-		return err
+		return whileForming(err, seen)
 	}
 	return advise(&leaderless{err, *best}, "%s", strings.ToLower(best.Next[:1])+best.Next[1:])
+}
+
+// whileForming explains an error by the nodes for which the first start waits, if a node has named them.
+func whileForming(err error, seen []api.Cluster) error {
+	at := slices.IndexFunc(seen, func(cluster api.Cluster) bool { return cluster.Forming != nil })
+	if at < 0 {
+		return err
+	}
+	return advise(&leaderless{err, explain.Cluster(seen[at])}, "quiesce why says what to do")
 }

@@ -11,6 +11,10 @@ import (
 
 // Cluster says who leads, which nodes answer, and how many are needed.
 func Cluster(c api.Cluster) api.Why {
+	if c.Forming != nil && c.Leader == "" {
+		return forming(c.Node, *c.Forming)
+	}
+
 	voters, answering := 0, 0
 	var causes []api.Why
 	var silent []string // voters

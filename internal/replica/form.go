@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/replica/store"
 	"github.com/quiescehq/quiesce/transport"
 )
@@ -106,6 +107,7 @@ func (r *Replica) formOrJoin(ctx context.Context) {
 	expected := r.expected()
 	members := []member{{ID: r.cfg.NodeID, Incarnation: r.stores.Identity().Incarnation, Addr: r.transport.Advertised()}}
 	var missing, differing []string
+	var awaited []api.AwaitedNode
 	var joined *helloAnswer // a node that belongs to a cluster
 	for _, g := range r.greetAll(ctx, slices.DeleteFunc(slices.Clone(expected), func(p Peer) bool { return p.ID == r.cfg.NodeID })) {
 		p, h, err := g.peer, g.answer, g.err
@@ -116,14 +118,17 @@ func (r *Replica) formOrJoin(ctx context.Context) {
 				text += " (" + refused.Detail + ")"
 			}
 			missing = append(missing, text)
+			awaited = append(awaited, absentNode(p, err))
 		case h.ClusterID != "" && joined != nil && joined.ClusterID != h.ClusterID:
 			r.wait(fmt.Sprintf("you to choose: the expected nodes %s and %s belong to different clusters. Stop the nodes of the one that you do not need, "+
 				"move their data folders away and start them again", joined.ID, h.ID))
+			r.awaited.Store(nil)
 			return
 		case h.ClusterID != "":
 			joined = &h
 		case !slices.Equal(h.Expect, expected) || h.Cluster != r.cfg.Cluster:
 			differing = append(differing, p.ID)
+			awaited = append(awaited, r.differingNode(p, h))
 		default:
 			members = append(members, member{ID: p.ID, Incarnation: h.Incarnation, Addr: p.Addr})
 		}
@@ -135,6 +140,10 @@ func (r *Replica) formOrJoin(ctx context.Context) {
 		hindrance = r.whyNotFound(ctx, members, founds)
 	}
 	r.unfounded.Store(joined == nil && hindrance == "" && len(missing) > 0)
+	if joined != nil || hindrance != "" {
+		awaited = nil // the other nodes would not help
+	}
+	r.awaited.Store(&awaited)
 	switch {
 	case joined != nil:
 		r.join(ctx, *joined)
@@ -252,12 +261,14 @@ func (r *Replica) resumeForming(ctx context.Context) error {
 			if err == nil {
 				break
 			}
+			r.awaited.Store(&[]api.AwaitedNode{absentNode(Peer{ID: m.ID, Addr: m.Addr}, err)})
 			r.wait(fmt.Sprintf("node %s to accept the new cluster: %v", m.ID, err))
 			if err := sleep(ctx, joinEvery); err != nil {
 				return err
 			}
 		}
 	}
+	r.awaited.Store(nil)
 	if r.cfg.DataDir == "" || r.cfg.Existing {
 		return r.stores.ClearForming()
 	}
@@ -296,6 +307,7 @@ func (r *Replica) accept(ctx context.Context, form formRequest) error {
 	if err := r.stores.SetClusterID(form.ClusterID); err != nil {
 		return err
 	}
+	r.awaited.Store(nil)
 	var conf raft.Configuration
 	for _, m := range form.Members {
 		conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(m.ID), Address: raft.ServerAddress(m.Addr)})

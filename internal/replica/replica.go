@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/replica/store"
 	"github.com/quiescehq/quiesce/transport"
@@ -44,8 +45,9 @@ type Replica struct {
 	hint          atomic.Pointer[Leader]
 	confirmed     atomic.Bool // a leader has confirmed this node as a voter since the process started
 	waiting       atomic.Pointer[string]
-	unfounded     atomic.Bool   // see AwaitsFounding
-	changing      chan struct{} // held during a change of the membership; see beginChange
+	unfounded     atomic.Bool                       // see AwaitsFounding
+	awaited       atomic.Pointer[[]api.AwaitedNode] // the nodes for which the first start waits
+	changing      chan struct{}                     // held during a change of the membership; see beginChange
 
 	run       string // random for each process
 	addresses addresses

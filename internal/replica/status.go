@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/replica/store"
 )
@@ -27,6 +28,8 @@ type Status struct {
 	Asking           []Peer   // nodes that ask to be admitted and are not expected; only the leader knows them
 	Warnings         []string // differences between this node's configuration and the cluster, and the warnings of all nodes
 	Notices          []string // those of all nodes
+
+	Forming *api.Forming // nil once this node has been in a cluster
 
 	Level      int      // that the cluster uses; below fsm.Level, an upgrade is not finished
 	OlderNodes []string // that must be upgraded before it can be finished
@@ -89,6 +92,7 @@ func (r *Replica) Status(ctx context.Context) Status {
 	calls.Wait()
 	st.FailureTolerance = tolerance(st.Nodes)
 	st.Asking = r.askers.list()
+	st.Forming = r.formingStatus(st)
 	st.Warnings, _ = r.reality.get()
 	for _, n := range st.Nodes {
 		st.Warnings = append(st.Warnings, n.Warnings...)
