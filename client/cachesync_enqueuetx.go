@@ -71,8 +71,8 @@ func withSetup(err error) error {
 	if n := mysqlerr.Number(err); n != mysqlerr.NoTable && n != mysqlerr.TableDenied {
 		return err
 	}
-	return fmt.Errorf(`%w; run the SQL that "quiesce source tables --database DATABASE --app USER" prints, and give the source an outbox `+
-		"account (docs/sync.md). A cache that follows the binary log needs no such call", err)
+	return fmt.Errorf(`%w; set the outbox up with "quiesce-node add --outbox", and grant the application INSERT on quiesce_outbox and `+
+		"quiesce_fence (docs/outbox.md). A cache that follows the binary log needs no such call", err)
 }
 
 func outboxRows(rows []*dirtyRow) (statement string, args []any) {

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 func (s *Server) enqueueEvents() operation[api.EnqueueEvents, api.Enqueued] {
@@ -312,7 +312,7 @@ func (s *Server) nudge(ctx context.Context, in *api.Nudge) (*answer[nothing], er
 		if err := s.fresh(ctx, api.Linearizable); err != nil {
 			return nil, err // another node may lead now
 		}
-		return nil, problem(api.CodeServerUnknown, fmt.Sprintf("no relay reads an outbox table of the source %q: set outbox.dsn for it in the configuration", in.Source))
+		return nil, problem(api.CodeServerUnknown, "no relay runs, because "+mapping.NoOutbox(in.Source))
 	}
 	return &answer[nothing]{Index: s.revision()}, nil
 }

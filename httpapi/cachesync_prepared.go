@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // fenceTable is the table for the fences of transactions. See docs/api.md.
@@ -41,7 +42,7 @@ func (s *Server) prepareEvents() operation[api.PrepareEvents, api.Prepared] {
 			})
 			if s.cfg.Relays != nil && !s.cfg.Relays.Serves(source) {
 				return nil, problem(api.CodeServerUnknown, fmt.Sprintf(
-					"the source %q has no outbox.dsn in the configuration of node %s, which could not find out whether the transaction was committed", source, s.cfg.Node))
+					"node %s could not find out whether the transaction was committed, because %s", s.cfg.Node, mapping.NoOutbox(source)))
 			}
 			s.checkFences(ctx, source)
 
@@ -77,8 +78,7 @@ func (s *Server) fenceWarning(source string) string {
 		return ""
 	}
 	return fmt.Sprintf("the source %s has no table %s that its outbox account can use, so events that are neither submitted nor cancelled "+
-		"keep their cache behind. Create it with: quiesce source tables --no-accounts | mysql DATABASE. "+
-		"The account needs SELECT, INSERT and DELETE on it", source, fenceTable)
+		"keep their cache behind. To create it and grant its use, run: %s", source, fenceTable, mapping.OutboxCommand(source))
 }
 
 // endPrepared returns the operation submit or cancel.

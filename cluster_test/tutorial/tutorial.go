@@ -56,7 +56,8 @@ var (
 
 // matches reports whether a command has printed what the page shows. Values of keys must be exactly the same.
 func matches(printed, got string) bool {
-	if strings.HasPrefix(printed, "{") || len(printed) < 3 && printed != "…" {
+	isValue := strings.HasPrefix(printed, "{") || len(printed) < 3
+	if isValue && !strings.Contains(printed, "…") {
 		return printed == got
 	}
 	general := func(text string) string { return spaces.ReplaceAllString(variable.ReplaceAllString(text, "0"), " ") }
@@ -71,6 +72,8 @@ type reader struct {
 	home   string
 	places *strings.Replacer
 	before string // the commands that have set variables
+	last   string // what the last command has printed
+	redis  *services.RedisServer
 }
 
 // Follow runs the tutorial with the two programs of a folder, on a MySQL and a Redis of its own. If the caller is root,
@@ -116,10 +119,11 @@ func (r *reader) follow(all []step) {
 func (r *reader) run(s step, patience time.Duration) {
 	try := func() error {
 		script := `bash -e -o pipefail -c "$1"`
-		if strings.Contains(s.command, "quiesce") { // the clients of the servers may lie where only the caller can read
+		if strings.Contains(s.command, "quiesce") && !strings.HasPrefix(s.command, "mysql ") { // the clients of the servers may lie where only the caller can read
 			script = asNobody + script
 		}
 		out, code := r.shell.Try(r.t, script, r.before+r.places.Replace(s.command))
+		r.last = out
 		if out = strings.ReplaceAll(out, r.home, printedHome); code != 0 || !matches(s.output, out) {
 			return fmt.Errorf("$ %s\nexits with %d and prints:\n%s\nbut the page has:\n%s", s.command, code, out, s.output)
 		}
@@ -141,7 +145,7 @@ func newReader(t harness.T, programs string) *reader {
 	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(home) })
 	must(t, os.Chmod(home, 0o777))
-	r := &reader{t: t, home: home, places: strings.NewReplacer("127.0.0.1:3306", account.Addr, "127.0.0.1:6379", redis.Addr)}
+	r := &reader{t: t, home: home, redis: redis, places: strings.NewReplacer("127.0.0.1:3306", account.Addr, "127.0.0.1:6379", redis.Addr)}
 	r.shell = harness.Shell{Dir: home, Env: []string{harness.Path(filepath.Join(home, "bin")), "HOME=" + home, "QUIESCE_ADDRS=", "QUIESCE_TOKEN="}}
 	r.shell.Must(t, `mkdir -m 755 bin; install -m 755 "$1"/quiesce "$1"/quiesce-node bin`, programs)
 	_, mysqlPort, _ := net.SplitHostPort(account.Addr)

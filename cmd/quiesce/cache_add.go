@@ -98,7 +98,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.DurationVar(&asked.ttl, "ttl", 0, "time after which keys expire (default never)")
 	flags.StringVar(&asked.source, "source", "", sourcesUsage)
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
-	flags.StringVar(&asked.way, "way", "", "where changes come from: binlog, trigger, or outbox if your application reports them")
+	flags.StringVar(&asked.way, "way", "", "where changes come from: binlog, trigger, outbox if your application reports them, or direct if it does so without an outbox table")
 	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "confirm that no other program uses keys that match the template (default: true if Redis has none yet)")
 	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "do not schedule a daily reconciliation")
 	flags.BoolVar(&asked.noRefill, "no-refill", false, "do nothing if the cache is unchanged and was backfilled before, instead of comparing it again")
@@ -159,6 +159,9 @@ func (a *addition) run(ctx context.Context, name string) error {
 	if err := a.askForPlan(ctx, name); err != nil {
 		return err
 	}
+	if err := a.requireOutbox(); err != nil {
+		return err
+	}
 	if err := a.proveTriggers(ctx); err != nil {
 		return err
 	}
@@ -181,6 +184,18 @@ func (a *addition) run(ctx context.Context, name string) error {
 		return err
 	}
 	return inTurn(ctx, a.declare, a.awaitFill, a.dropFormerTriggers)
+}
+
+// requireOutbox refuses to start a cache on an outbox that does not exist, because the command would fail after the backfill. A cache
+// that only invalidates keys has no backfill, so its plan only warns.
+func (a *addition) requireOutbox() error {
+	lacksOutbox := a.plan.Setup != nil && a.plan.Setup.NoOutbox
+	hadWay := a.old != nil && a.old.Way == mapping.WayOutbox
+	if !lacksOutbox || hadWay || a.asked.way == api.WayDirect || a.spec.Mode == mapping.Invalidate {
+		return nil
+	}
+	return advise(fmt.Errorf("source %s has no outbox, so nothing was changed", a.spec.Source),
+		"pass --way direct if your application only sends events after its commits, or set the outbox up: %s", mapping.OutboxCommand(a.spec.Source))
 }
 
 func inTurn(ctx context.Context, steps ...func(context.Context) error) error {
@@ -254,6 +269,9 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill, Adopt: asked.adopt,
 		TakeOver: asked.takeOver, SkipTables: asked.skipTables, Zone: asked.zone, Typed: asked.typed, Exclude: asked.exclude, Renamed: asked.renamed}
 
+	if asked.way == api.WayDirect { // the source decides whether the way outbox has a table
+		r.Way = mapping.WayOutbox
+	}
 	if strings.Contains(r.Source, ",") {
 		r.Sources = strings.Split(strings.ReplaceAll(r.Source, " ", ""), ",")
 		r.Source = ""

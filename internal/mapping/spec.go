@@ -499,3 +499,11 @@ func (s Spec) validateChoices(f *faults) {
 		f.add("way", "must be binlog, trigger or outbox")
 	}
 }
+
+// OutboxCommand returns the command that gives a source its outbox tables, and the nodes their account for them.
+func OutboxCommand(source string) string { return "quiesce-node add --outbox --name " + source }
+
+// NoOutbox returns the sentence for a source without them, which ends in that command.
+func NoOutbox(source string) string {
+	return "source " + source + " has no outbox; to set it up, run: " + OutboxCommand(source)
+}

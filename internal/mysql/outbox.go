@@ -29,7 +29,7 @@ const (
 )
 
 // ErrNoTables means that the source's schema lacks the quiesce tables.
-var ErrNoTables = errors.New("the quiesce tables are missing: \"quiesce source tables\" prints them")
+var ErrNoTables = errors.New("the quiesce tables are missing: quiesce-node add --outbox creates them, and quiesce source tables prints them")
 
 // OutboxSource has the outbox tables of one source. It uses an account of its own.
 type OutboxSource struct {
@@ -272,4 +272,10 @@ func (o *OutboxSource) wrap(ctx context.Context, err error) error {
 		return fmt.Errorf("source %s: %w: %w", o.source.name, ErrNoTables, err)
 	}
 	return o.source.wrap(ctx, err)
+}
+
+// LacksTable reports whether the table quiesce_outbox is missing, or closed to the account. It returns false after any other error.
+func (o *OutboxSource) LacksTable(ctx context.Context) bool {
+	number := serverError(o.source.one(ctx, "SELECT 1 FROM quiesce_outbox LIMIT 0", new(int)))
+	return number == errorNoSuchTable || number == errorTableDenied
 }

@@ -42,6 +42,8 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 		}
 	}
 
+	out.NoOutbox = spec.Way == mapping.WayOutbox && m.lacksOutbox(ctx, spec.Source)
+
 	key := rule.Key(slices.Repeat([]string{"0"}, len(rule.KeyColumns())))
 	id, err := target.Identity(ctx)
 	if err == nil {
@@ -81,11 +83,17 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	return out, edgeError(measure(ctx, rule, source, target, out))
 }
 
+// lacksOutbox reports whether a source has no outbox account, or no outbox table that this account may read.
+func (m Mappings) lacksOutbox(ctx context.Context, source string) bool {
+	outbox := m.servers.Outboxes[source]
+	return outbox == nil || outbox.LacksTable(ctx)
+}
+
 // relayObstacle returns why rows of the outbox table would not reach the cluster, or "".
 func (m Mappings) relayObstacle(ctx context.Context, source string) (string, error) {
 	outbox := m.servers.Outboxes[source]
 	if outbox == nil {
-		return noOutbox(source), nil
+		return mapping.NoOutbox(source), nil
 	}
 	if fault, err := sameDatabase(ctx, source, m.servers.Sources[source], outbox); err != nil || fault != "" {
 		return fault, err

@@ -146,7 +146,7 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 	spec, outbox := mapping.SpecOf(record.Spec), c.outboxes[record.Source]
 	switch way.Name = c.declaredWay(record); {
 	case way.Name == api.WayTrigger && outbox == nil:
-		way.Fault = noOutbox(record.Source)
+		way.Fault = mapping.NoOutbox(record.Source)
 		return way, found, nil
 	case record.Sharded():
 		return c.observeShards(ctx, record), found, nil
@@ -221,7 +221,8 @@ func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, s
 	unseen := "with " + filter + ", the binary log may lack a TRUNCATE of the table"
 	outbox := c.outboxes[record.Source]
 	if outbox == nil {
-		way.Doubt = fmt.Sprintf("%s: remove that setting, or set sources.%s.outbox.dsn in the file of each node", unseen, record.Source)
+		way.Doubt = unseen + "; remove that setting, or give the source an outbox account, which can see that"
+		way.Next = mapping.OutboxCommand(record.Source)
 		return way, origin{}, nil
 	}
 
@@ -236,10 +237,6 @@ func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, s
 		way.Doubt, way.Next = unseen+", and the outbox account cannot see one either; as an administrator of MySQL, run", storage.Grant
 	}
 	return way, originOf(storage, spec), err
-}
-
-func noOutbox(source string) string {
-	return fmt.Sprintf("no node reads the table quiesce_outbox of source %s: set sources.%[1]s.outbox.dsn in the file of each node", source)
 }
 
 // sameDatabase returns a fault if the outbox account does not use the database whose rows are cached.

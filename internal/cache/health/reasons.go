@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/tempo"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -58,8 +59,8 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return f.withReconciliation(found)
 	case f.Way.Name == api.WayDirect:
 		why := "only applications report changes, so Quiesce cannot tell whether the cache has all of them; " +
-			"give source " + m.Source + " an outbox account"
-		return cmp.Or(f.outOfMemory(), unknown(api.CacheDirectEvents, why, ""))
+			"give source " + m.Source + " an outbox"
+		return cmp.Or(f.outOfMemory(), unknown(api.CacheDirectEvents, why, mapping.OutboxCommand(m.Source)))
 	case f.Way.Checked.IsZero() && f.Way.Doubt != "": // a check has failed, so waiting for one would not help
 		return unknown(api.CacheTableUnchecked, f.Way.Doubt, "")
 	case f.Way.Checked.IsZero():
@@ -354,7 +355,7 @@ func (f *Facts) compared() *finding {
 func (f *Facts) failedSince(id uint64) (found *finding) {
 	f.State.Reconciliations(id+1, func(p fsm.Reconciliation) bool {
 		if p.Mapping == f.Mapping.Name && p.State == fsm.ReconciliationFailed && isWhole(p) && !p.Recheck {
-			why := fmt.Sprintf("reconciliation %d could not compare the table: %s", p.ID, p.Reason)
+			why := fmt.Sprintf("reconciliation %d could not compare the table: %s", p.ID, secret.StoredError(p.Reason))
 			found = unknown(api.CacheComparisonFailed, why, f.repairCommand())
 		}
 		return true

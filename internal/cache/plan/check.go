@@ -126,6 +126,9 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 		for _, why := range check.Setup.Obstacles {
 			d.obstruct(api.ObstacleNotReady, why)
 		}
+		if check.Setup.NoOutbox {
+			d.note("warning", "only direct events will work, because %s", mapping.NoOutbox(d.spec.Source))
+		}
 	}
 	return nil
 }

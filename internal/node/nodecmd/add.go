@@ -11,17 +11,20 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/node/setup"
 )
 
 const addHelp = `usage: quiesce-node add [FOLDER] --mysql URL [--name NAME] [FLAGS]
        quiesce-node add [FOLDER] --redis URL --name NAME
+       quiesce-node add [FOLDER] --outbox [--name NAME] [--mysql URL]
 
 Adds a MySQL or a Redis to each configuration in FOLDER, as init has added the first ones. FOLDER is ~/` + initFolder + ` or,
 if that has none, ` + setup.ServiceDir + `. For a MySQL it shows the SQL that creates one account, and runs it after a yes.
 Running the command again changes nothing that works.
+
+With --outbox, it adds the outbox tables to a source that the nodes have, or to the new one. Without --mysql, it asks for
+the name and the password of an administrator of that source.
 `
 
 // addRun is one run of the command "add".
@@ -54,9 +57,11 @@ func (r *addRun) parseFlags(args []string) error {
 	}
 
 	switch {
-	case (r.mysql == "") == (r.redis == ""):
-		return usageError("add takes either --mysql URL or --redis URL")
-	case r.redis != "" && (r.triggers || r.databases != ""):
+	case r.redis != "" && r.outbox:
+		return usageError("--outbox is for a MySQL, so it does not go with --redis")
+	case (r.mysql == "") == (r.redis == "") && !r.outbox:
+		return usageError("add takes either --mysql URL or --redis URL, or --outbox")
+	case r.mysql == "" && (r.triggers || r.databases != ""):
 		return usageError("--triggers and --databases go with --mysql")
 	}
 
@@ -80,6 +85,12 @@ func (r *addRun) run(ctx context.Context) error {
 	source, target, err := r.parse(r.getenv, r.out)
 	if err != nil {
 		return err
+	}
+
+	if r.outbox {
+		if name, exists := r.sourceForOutbox(cfg, source); exists || r.mysql == "" {
+			return r.addOutbox(ctx, cfg, name, source)
+		}
 	}
 
 	r.name = cmp.Or(r.name, source.Database)
@@ -130,9 +141,9 @@ func (r *addRun) addTarget(ctx context.Context, cfg config.Config, servers *setu
 func (r *addRun) addSource(ctx context.Context, cfg config.Config, servers *setup.Servers) error {
 	has := func(c config.Config) bool { return c.Sources[r.name].DSN != "" }
 	for name, present := range cfg.Sources {
-		stored, _ := mysql.ParseAddress(present.DSN) // the configuration is valid
+		stored := addressOf(present)
 		account := setup.Account{User: stored.User, Password: stored.Password}
-		isSame := stored.Addr == servers.MySQL.Addr && stored.Database == servers.MySQL.Database
+		isSame := isSameDatabase(stored, servers.MySQL)
 		switch {
 		case name != r.name && isSame:
 			return usageError("the nodes have this database already, as the source %s", name)
@@ -140,10 +151,11 @@ func (r *addRun) addSource(ctx context.Context, cfg config.Config, servers *setu
 		case !isSame || !account.MadeByInit():
 			return usageError("the nodes have another source with the name %s; choose another --name", name)
 		default: // an earlier run may have ended before the last file, or before the SQL
-			if err := r.write(setup.SourceAddition(name, stored, present.Binlog.DSN == ""), has); err != nil {
+			capture := setup.Capture{Triggers: present.Binlog.DSN == "", Outbox: present.Outbox.DSN != ""}
+			if err := r.write(setup.SourceAddition(name, stored, capture), has); err != nil {
 				return err
 			}
-			return r.completeAccount(ctx, servers, present, account)
+			return r.completeAccount(ctx, servers, name, present, account)
 		}
 	}
 
@@ -156,7 +168,7 @@ func (r *addRun) addSource(ctx context.Context, cfg config.Config, servers *setu
 	own := servers.MySQL
 	own.User = account.User
 	own.Password = account.Password
-	if err := r.write(setup.SourceAddition(r.name, own, r.triggers), has); err != nil { // first, so that no password is lost
+	if err := r.write(setup.SourceAddition(r.name, own, r.capture()), has); err != nil { // first, so that no password is lost
 		return fmt.Errorf("MySQL was not changed: %w", err)
 	}
 	return r.finish(ctx, servers, account, run)
@@ -164,11 +176,6 @@ func (r *addRun) addSource(ctx context.Context, cfg config.Config, servers *setu
 
 // write adds a server to each configuration that does not have it.
 func (r *addRun) write(server setup.Addition, has func(config.Config) bool) error {
-	check := func(path string) error {
-		_, err := loadFile(path)
-		return err
-	}
-
 	added := false
 	for _, path := range setup.Configs(r.dir) {
 		cfg, err := loadFile(path)
@@ -179,7 +186,7 @@ func (r *addRun) write(server setup.Addition, has func(config.Config) bool) erro
 			continue
 		}
 
-		if err := server.AddTo(path, setup.IsForService(cfg.DataDir), check); err != nil {
+		if err := server.AddTo(path, setup.IsForService(cfg.DataDir), checkFile); err != nil {
 			return err
 		}
 		step(r.out, "folder", "added %s to %s", r.name, path)
@@ -190,6 +197,11 @@ func (r *addRun) write(server setup.Addition, has func(config.Config) bool) erro
 		r.sayCopies(server)
 	}
 	return nil
+}
+
+func checkFile(path string) error {
+	_, err := loadFile(path)
+	return err
 }
 
 func (r *addRun) sayReload(*setup.Servers) {

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/node"
 	"github.com/quiescehq/quiesce/internal/node/config"
@@ -28,6 +29,8 @@ Sets up a secured node in FOLDER (default ~/` + initFolder + `). It logs in to b
 one MySQL account for the node. After a yes it runs that SQL, writes the key, the configuration and a token, and tries
 them. The account in --mysql must be able to create users; it is not stored. Running init again changes nothing that works.
 
+With --outbox, it also creates the tables for the transactional outbox and for prepared events.
+
 With --service, the files are those of the systemd unit in the packages, and one node's go to ` + setup.ServiceDir + `.
 `
 
@@ -40,6 +43,7 @@ type initRun struct {
 	databases     string
 	port          int
 	yes, printSQL bool
+	outbox        bool
 	service       bool
 	resumes       bool                 // the folder names the account already, so MySQL may have it too
 	next          func(*setup.Servers) // says what to do afterwards
@@ -86,6 +90,7 @@ func (r *initRun) parseFlags(args []string) error {
 func (r *initRun) parseCommonFlags(flags *flag.FlagSet, args []string, command, help string) error {
 	r.flags(flags)
 	flags.StringVar(&r.databases, "databases", "", "further `databases` whose tables you want to cache, separated by commas; shop_* stands for all that begin with shop_, also future ones")
+	flags.BoolVar(&r.outbox, "outbox", false, "create the outbox tables, through which an application can report its changes itself")
 	flags.BoolVar(&r.yes, "yes", false, "run the SQL without asking")
 	flags.BoolVar(&r.printSQL, "print-sql", false, "do not run the SQL, but print it for an administrator")
 
@@ -187,7 +192,7 @@ func (r *initRun) run(ctx context.Context) error {
 		return err
 	}
 
-	folder := setup.Folder{Dir: r.dir, Nodes: nodes, MySQL: source, Redis: target, Triggers: r.triggers, Service: r.service}
+	folder := setup.Folder{Dir: r.dir, Nodes: nodes, MySQL: source, Redis: target, Capture: r.capture(), Service: r.service}
 	folder.MySQL.User, folder.MySQL.Password = account.User, account.Password
 	if err := folder.Write(); err != nil { // first, so that no account exists whose password is lost
 		return fmt.Errorf("cannot write the folder, and MySQL was not changed: %w", err)
@@ -198,6 +203,10 @@ func (r *initRun) run(ctx context.Context) error {
 		r.sayCopies(server)
 	}
 	return r.finish(ctx, servers, account, run)
+}
+
+func (r *initRun) capture() setup.Capture {
+	return setup.Capture{Triggers: r.triggers, Outbox: r.outbox}
 }
 
 func (r *initRun) sayCopies(server setup.Addition) {
@@ -277,14 +286,18 @@ func (r *initRun) resume(ctx context.Context, servers *setup.Servers, nodes []se
 	}
 
 	servers.RecordsFounding = cfg.Founding.ID != ""
-	return r.completeAccount(ctx, servers, source, account)
+	return r.completeAccount(ctx, servers, setup.MainSource, source, account)
 }
 
 // completeAccount creates the account of a source that the folder has, unless it works already.
-func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, source config.SourceConfig, account setup.Account) error {
-	if r.triggers && source.Outbox.DSN == "" {
-		step(r.out, "changes", "--triggers has no effect on this folder; give its source an outbox.dsn, as docs/triggers.md shows")
+func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, name string, source config.SourceConfig, account setup.Account) error {
+	asksForOutbox := r.triggers || r.outbox
+	r.outbox = source.Outbox.DSN != ""
+	if asksForOutbox && !r.outbox {
+		step(r.out, "changes", "--triggers and --outbox have no effect on a folder that exists; to add the outbox, run: %s %s",
+			mapping.OutboxCommand(name), text.Shell(r.dir))
 	}
+
 	r.resumes = true
 	r.triggers = source.Binlog.DSN == ""
 	if r.triggers && servers.GrantsMore() {
@@ -311,13 +324,18 @@ func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, s
 
 // confirmSQL reports whether init may run the SQL, or is to print it.
 func (r *initRun) confirmSQL(servers *setup.Servers, account setup.Account) (run bool, err error) {
+	account.Password = "(a random password)"
+	return r.confirm(servers, "The node needs an account in MySQL:", servers.Statements(account, r.capture()))
+}
+
+// confirm shows statements below a heading, and reports whether they may be run, or are to be printed for an administrator.
+func (r *initRun) confirm(servers *setup.Servers, heading string, statements []string) (run bool, err error) {
 	if r.printSQL {
 		return false, nil
 	}
 
-	account.Password = "(a random password)"
-	fmt.Fprintln(r.out, "\nThe node needs an account in MySQL:")
-	printSQL(r.out, servers.Statements(account, r.triggers))
+	fmt.Fprintln(r.out, "\n"+heading)
+	printSQL(r.out, statements)
 	if r.yes {
 		return true, nil
 	}
@@ -331,11 +349,11 @@ func (r *initRun) confirmSQL(servers *setup.Servers, account setup.Account) (run
 	case answer == "" && err != nil:
 		return false, usageError("nobody has answered, so nothing was changed; add --yes to run the statements, or --print-sql to leave them to an administrator")
 	}
-	return false, errors.New("nothing was changed; with --print-sql, init writes the folder and leaves the statements to an administrator")
+	return false, errors.New("nothing was changed; with --print-sql, the command writes the configuration and leaves the statements to an administrator")
 }
 
 func (r *initRun) finish(ctx context.Context, servers *setup.Servers, account setup.Account, run bool) error {
-	statements := servers.Statements(account, r.triggers)
+	statements := servers.Statements(account, r.capture())
 	if !run {
 		fmt.Fprintln(r.out, "\nMySQL was not changed. Have an administrator run these statements, which contain the account's password:")
 		printSQL(r.out, statements)

@@ -73,8 +73,8 @@ func parseSource(url string) (address.MySQL, error) {
 	return source, nil
 }
 
-// logIn logs in to those servers and says what it has found. It asks for the password of MySQL if one is needed.
-func (a *serverFlags) logIn(ctx context.Context, source address.MySQL, target address.Redis, out io.Writer) (*setup.Servers, error) {
+// logInOnly logs in to those servers and says what it has found. It asks for the password of MySQL if one is needed.
+func logInOnly(ctx context.Context, source address.MySQL, target address.Redis, out io.Writer) (*setup.Servers, error) {
 	servers, err := setup.Look(ctx, source, target)
 	if mysql.ErrorNumber(err) == mysql.ErrorWrongPassword && source.Password == "" {
 		if password, noTerminal := address.AskSecret(out, "Password of "+source.User+" in MySQL: "); noTerminal == nil {
@@ -89,11 +89,20 @@ func (a *serverFlags) logIn(ctx context.Context, source address.MySQL, target ad
 		return nil, err
 	}
 
-	if a.mysql != "" {
+	if source.Database != "" {
 		step(out, "mysql", "logged in to %s at %s; %s", servers.MySQLVersion, cmp.Or(source.Socket, source.Addr), tablesOf(servers))
 	}
-	if a.redis != "" {
+	if len(target.Addrs) > 0 {
 		step(out, "redis", "logged in to %s at %s", servers.RedisVersion, strings.Join(target.Addrs, ","))
+	}
+	return servers, nil
+}
+
+// logIn is logInOnly for a new source, for which it also chooses the capture method.
+func (a *serverFlags) logIn(ctx context.Context, source address.MySQL, target address.Redis, out io.Writer) (*setup.Servers, error) {
+	servers, err := logInOnly(ctx, source, target, out)
+	if err != nil {
+		return nil, err
 	}
 
 	switch {

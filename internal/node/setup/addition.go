@@ -33,19 +33,21 @@ type Addition struct {
 }
 
 // SourceAddition returns the settings of a source with one account.
-func SourceAddition(name string, server address.MySQL, triggers bool) Addition {
+func SourceAddition(name string, server address.MySQL, capture Capture) Addition {
 	a := Addition{section: "sources", passwordName: "mysql." + name}
 	a.passwords = map[string]string{a.passwordName: server.Password}
 	server.Password = passwordMark
 	server.Encryption = a.referToCopies(server.Encryption)
 
-	way := "binlog"
-	if triggers {
-		way = "outbox"
+	dsn := fmt.Sprintf("dsn: %q\n", a.withReference(server.URL()))
+	a.text = fmt.Sprintf("%q:\n  %s", name, dsn)
+	if !capture.Triggers {
+		a.text += "  binlog:\n    " + dsn
 	}
-
-	const format = "%q:\n  dsn: %q\n  %s:\n    dsn: %[2]q\n  watch:\n    kill: never # the account may not end other accounts' transactions\n"
-	a.text = fmt.Sprintf(format, name, a.withReference(server.URL()), way)
+	if capture.hasOutbox() {
+		a.text += "  outbox:\n    " + dsn
+	}
+	a.text += "  watch:\n    kill: never # the account may not end other accounts' transactions\n"
 	return a
 }
 
@@ -119,16 +121,29 @@ func (a Addition) AddTo(path string, service bool, check func(path string) error
 		return err
 	}
 
-	text := a.insertedInto(string(content))
+	if err := a.storeBeside(filepath.Dir(path), service); err != nil {
+		return err
+	}
+
+	err = replaceIfValid(path, a.insertedInto(string(content)), check)
+	if errors.Is(err, errWouldBeInvalid) {
+		return fmt.Errorf("%w. Add this to its %s yourself: %s", err, a.section, a.text)
+	}
+	return err
+}
+
+var errWouldBeInvalid = errors.New("it would be invalid afterwards")
+
+// replaceIfValid replaces a configuration file if check accepts a copy with the new text.
+func replaceIfValid(path, text string, check func(path string) error) error {
 	trial := filepath.Join(filepath.Dir(path), ".new-"+filepath.Base(path))
 	defer os.Remove(trial)
-	if err := errors.Join(a.storeBeside(filepath.Dir(path), service), replace(trial, text)); err != nil {
+	if err := replace(trial, text); err != nil {
 		return err
 	}
 	if err := check(trial); err != nil {
-		return fmt.Errorf("%s is not changed, because it would be invalid afterwards (%w). Add this to its %s yourself: %s", path, err, a.section, a.text)
+		return fmt.Errorf("%s is not changed, because %w (%w)", path, errWouldBeInvalid, err)
 	}
-
 	return replace(path, text)
 }
 

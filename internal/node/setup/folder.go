@@ -43,12 +43,12 @@ func (n Node) peerAddr() string { return net.JoinHostPort(n.Host, strconv.Itoa(n
 // Folder has everything that the nodes of a cluster need. Its files refer to each other by relative paths, so it can be
 // copied to any place.
 type Folder struct {
-	Dir      string
-	Nodes    []Node
-	MySQL    address.MySQL // with the nodes' account
-	Redis    address.Redis
-	Triggers bool
-	Service  bool // the files are for the systemd unit, and each of several nodes has a folder of its own
+	Dir     string
+	Nodes   []Node
+	MySQL   address.MySQL // with the nodes' account
+	Redis   address.Redis
+	Capture Capture
+	Service bool // the files are for the systemd unit, and each of several nodes has a folder of its own
 }
 
 // Configs returns the paths of the configuration files that a folder has, or none if it is not set up.
@@ -135,7 +135,7 @@ func (f Folder) Write() error {
 
 // Servers returns the source and the target of the folder's configurations.
 func (f Folder) Servers() []Addition {
-	return []Addition{SourceAddition(MainSource, f.MySQL, f.Triggers), TargetAddition(MainTarget, f.Redis)}
+	return []Addition{SourceAddition(MainSource, f.MySQL, f.Capture), TargetAddition(MainTarget, f.Redis)}
 }
 
 func (f Folder) configPath(n Node) string {

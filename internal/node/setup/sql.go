@@ -13,18 +13,32 @@ const markerTable = "quiesce_marker"
 
 func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
 
+// Capture says which parts of a source are set up.
+type Capture struct {
+	Triggers bool // the binary log is not read; triggers need the outbox
+	Outbox   bool // the source has the outbox, also beside the binary log
+}
+
+func (c Capture) hasOutbox() bool { return c.Triggers || c.Outbox }
+
+// accountNames returns the accounts of a user on some hosts, as GRANT names them.
+func accountNames(user string, hosts []string) (names []string) {
+	for _, host := range hosts {
+		names = append(names, literal(user)+"@"+literal(host))
+	}
+	return names
+}
+
 // Statements returns the SQL that creates the account, with all that it needs. It needs no SUPER, and grants none.
-func (s *Servers) Statements(a Account, triggers bool) []string {
-	var all, names []string
-	for _, host := range s.hosts {
-		name := literal(a.User) + "@" + literal(host)
-		names = append(names, name)
+func (s *Servers) Statements(a Account, capture Capture) []string {
+	var all []string
+	names := accountNames(a.User, s.hosts)
+	for _, name := range names {
 		all = append(all, "CREATE USER IF NOT EXISTS "+name+" IDENTIFIED BY "+literal(a.Password))
 	}
 
 	account := strings.Join(names, ", ")
 	grant := func(privileges, scope string) { all = append(all, "GRANT "+privileges+" ON "+scope+" TO "+account) }
-	database := mysql.Quote(s.MySQL.Database)
 	allTables := mysql.DatabaseScope(s.MySQL.Database, s.partialRevokes)
 
 	monitor := "REPLICATION CLIENT" // with which it sees whether the server is a replica that lags behind
@@ -36,19 +50,17 @@ func (s *Servers) Statements(a Account, triggers bool) []string {
 		all = append(all, mysql.FoundingStatements(s.MySQL.Database, account)...)
 	}
 
-	if triggers {
-		for _, create := range mysql.OutboxTables {
-			all = append(all, strings.Replace(create, " quiesce_", " "+database+".quiesce_", 1))
-		}
-		grant("SELECT, REFERENCES, TRIGGER", allTables) // without TRIGGER it cannot see that one is missing
+	if capture.hasOutbox() {
+		all = append(all, s.outboxStatements(account)...)
+	}
+	if capture.Triggers {
 		grant("PROCESS, "+monitor, "*.*")
-		grant("DELETE", database+".quiesce_outbox")
-		grant("INSERT", database+".quiesce_refused")
-		grant("INSERT, DELETE", database+".quiesce_fence")
 		return all
 	}
 
-	grant("SELECT, REFERENCES", allTables)
+	if !capture.Outbox {
+		grant("SELECT, REFERENCES", allTables)
+	}
 	for _, scope := range s.furtherScopes {
 		grant("SELECT, REFERENCES", scope)
 	}
@@ -59,6 +71,36 @@ func (s *Servers) Statements(a Account, triggers bool) []string {
 	if s.rds {
 		grant("SELECT", "mysql.rds_configuration") // for the retention of the binary log
 	}
+	return all
+}
+
+// OutboxStatements returns the SQL that adds the outbox to a source whose account exists.
+func (s *Servers) OutboxStatements(ctx context.Context, user string) []string {
+	// Without the right to list accounts, the hosts are those that init would choose.
+	var hosts []string
+	_ = s.account.Each(ctx, "SELECT Host AS host FROM mysql.user WHERE User = ? ORDER BY 1", []any{user},
+		func(cell map[string]string) { hosts = append(hosts, cell["host"]) })
+	if len(hosts) == 0 {
+		hosts = s.hosts
+	}
+
+	account := strings.Join(accountNames(user, hosts), ", ")
+	return append(s.outboxStatements(account), "GRANT PROCESS ON *.* TO "+account) // with which it sees a TRUNCATE
+}
+
+// outboxStatements returns the SQL that creates the outbox tables, and lets an account use them.
+func (s *Servers) outboxStatements(account string) (all []string) {
+	database := mysql.Quote(s.MySQL.Database)
+	for _, create := range mysql.OutboxTables {
+		all = append(all, strings.Replace(create, " quiesce_", " "+database+".quiesce_", 1))
+	}
+
+	// Without TRIGGER, the account cannot see that a trigger is missing.
+	grant := func(privileges, scope string) { all = append(all, "GRANT "+privileges+" ON "+scope+" TO "+account) }
+	grant("SELECT, REFERENCES, TRIGGER", mysql.DatabaseScope(s.MySQL.Database, s.partialRevokes))
+	grant("DELETE", database+".quiesce_outbox")
+	grant("INSERT", database+".quiesce_refused")
+	grant("INSERT, DELETE", database+".quiesce_fence")
 	return all
 }
 

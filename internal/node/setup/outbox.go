@@ -1,0 +1,81 @@
+package setup
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// AddOutbox gives a source in a configuration file an outbox with the source's own account. The other lines stay as they are. It changes
+// the file only if check accepts a copy of the result.
+func AddOutbox(path, source string, check func(path string) error) error {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+
+	text, found := withOutbox(string(content), source)
+	if !found {
+		return fmt.Errorf("%s is not changed, because its source %s has no dsn of its own; copy its dsn to sources.%[2]s.outbox.dsn yourself", path, source)
+	}
+	return replaceIfValid(path, text, check)
+}
+
+// withOutbox copies the source's dsn as it is written, so a reference to a password stays a reference.
+func withOutbox(text, name string) (changed string, found bool) {
+	var document yaml.Node
+	if yaml.Unmarshal([]byte(text), &document) != nil || len(document.Content) == 0 {
+		return "", false
+	}
+	source := valueOf(valueOf(document.Content[0], "sources"), name)
+	dsn := valueOf(source, "dsn")
+	if dsn == nil {
+		return "", false
+	}
+	if dsn.Alias != nil {
+		dsn = dsn.Alias
+	}
+	setting := "dsn: " + strconv.Quote(dsn.Value)
+
+	// An outbox may be there already, without an account.
+	switch outbox := valueOf(source, "outbox"); {
+	case outbox != nil && len(outbox.Content) > 0:
+		return withSetting(text, outbox, setting), true
+	case source.Style == yaml.FlowStyle:
+		return withSetting(text, source, "outbox: {"+setting+"}"), true
+	}
+	return withSetting(text, source, "outbox:\n  "+setting), true
+}
+
+// valueOf returns the value of a key in a mapping, or nil. The mapping may be nil.
+func valueOf(mapping *yaml.Node, key string) *yaml.Node {
+	if mapping == nil || mapping.Kind != yaml.MappingNode {
+		return nil
+	}
+	for pair := range slices.Chunk(mapping.Content, 2) {
+		if pair[0].Value == key {
+			return pair[1]
+		}
+	}
+	return nil
+}
+
+// withSetting inserts a setting before the last key of a mapping. The parser says where a key begins, but not where a value ends.
+func withSetting(text string, mapping *yaml.Node, setting string) string {
+	lastKey := mapping.Content[len(mapping.Content)-2]
+	lines := slices.Collect(strings.Lines(text))
+	line := []rune(lines[lastKey.Line-1])
+	before, after := string(line[:lastKey.Column-1]), string(line[lastKey.Column-1:])
+
+	if mapping.Style == yaml.FlowStyle {
+		setting += ", "
+	} else {
+		setting = strings.ReplaceAll(setting+"\n", "\n", "\n"+before) // before is the indentation
+	}
+	lines[lastKey.Line-1] = before + setting + after
+	return strings.Join(lines, "")
+}
