@@ -63,7 +63,7 @@ var house = map[string]room{
 	// Any package may use it to truncate text, except client: applications that import client must not get it too.
 	"internal/text":    {silent: true},
 	"internal/explain": {silent: true, own: []string{"client/api", "internal/text"}},
-	"internal/secret":  {silent: true},
+	"internal/secret":  {silent: true, own: []string{"internal/text"}},
 	"internal/feature": {silent: true},
 	"internal/access":  {silent: true},
 	"internal/legacy":  {silent: true, own: []string{"client/api"}},
@@ -76,11 +76,11 @@ var house = map[string]room{
 	"internal/replica/store": {own: []string{"transport/raftlog"}, outside: []string{raftLib, hclog, bbolt, unix}},
 	"fsm/simulation":         {},
 	"internal/leader":        {own: []string{"fsm"}},
-	"internal/replica":       {own: []string{"fsm", "internal/leader", "internal/reach", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
+	"internal/replica":       {own: []string{"client/api", "internal/clusterkey", "fsm", "internal/leader", "internal/reach", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
 	"internal/cache/claim":   {own: []string{"internal/tempo", "internal/cache/shard", "fsm", "internal/cache/health", "internal/leader", "internal/mapping", "internal/mysql", "internal/rediscache"}},
 	"internal/reach":         {own: []string{"client/api", "fsm", "internal/pause"}},
-	"internal/mysql":         {own: []string{"internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
-	"internal/rediscache":    {own: []string{"client/api", "internal/pause", "internal/address", "internal/mapping"}, outside: []string{goRedis}},
+	"internal/mysql":         {own: []string{"internal/secret", "internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
+	"internal/rediscache":    {own: []string{"internal/secret", "client/api", "internal/pause", "internal/address", "internal/mapping"}, outside: []string{goRedis}},
 
 	"internal/textfile":   {},
 	"internal/address":    {own: []string{"internal/textfile"}, outside: []string{"golang.org/x/term"}},
@@ -96,7 +96,7 @@ var house = map[string]room{
 	"internal/page":           {own: []string{"internal/cache/removal", "internal/mapping", "client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
 	"internal/cache/compare":  {own: []string{"internal/cache/orphan", "internal/cache/spot", "fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
 	"internal/solo":           {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
-	"httpapi":                 {own: []string{"internal/cache/removal", "client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/cache/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"httpapi":                 {own: []string{"internal/secret", "internal/cache/orphan", "internal/cache/removal", "client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/cache/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":                  {own: []string{"internal/incident", "internal/cache/shard", "internal/text", "internal/cache/health", "internal/pause", "internal/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
 	"reconcile":               {own: []string{"internal/incident", "internal/cache/observe", "internal/cache/orphan", "internal/cache/shard", "internal/text", "internal/cache/health", "internal/cache/compare", "internal/pause", "internal/leader", "internal/cache/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":         {},
@@ -106,7 +106,7 @@ var house = map[string]room{
 	"internal/alert":          {own: []string{"internal/cache/health", "internal/explain", "internal/pause", "client/api", "fsm"}, outside: []string{errgroup}},
 	"internal/cache/catalog":  {own: []string{"internal/cache/observe", "internal/cache/orphan", "internal/tempo", "internal/cache/shard", "internal/cache/claim", "internal/cache/health", "internal/leader", "internal/cache/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/text"}},
 	"internal/cache/health":   {own: []string{"internal/explain", "internal/cache/observe", "internal/cache/orphan", "internal/secret", "internal/tempo", "internal/mapping/forms", "internal/pause", "internal/leader", "internal/cache/spot", "client/api", "fsm", "internal/mapping", "internal/text"}},
-	"internal/binlog":         {own: []string{"internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
+	"internal/binlog":         {own: []string{"internal/secret", "internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
 	"internal/cache/plan":     {own: []string{"internal/cache/orphan", "internal/secret", "internal/mapping/forms", "internal/cache/adopt", "internal/cache/health", "client/api", "fsm", "internal/cache/catalog", "internal/mapping", "internal/text"}},
 	"internal/agent":          {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
 	"internal/incident":       {own: []string{"client/api", "fsm", "internal/address", "internal/mysql", "internal/rediscache", "internal/text"}},
@@ -143,9 +143,9 @@ var house = map[string]room{
 	"internal/node/config/configtest": {},
 	"cmd/node":                        {own: []string{"internal/node/nodecmd"}},
 	"internal/node/setup": {own: []string{"internal/node/config", "client/token", "internal/address", "internal/binlog", "internal/clusterkey", "internal/mysql",
-		"internal/rediscache", "internal/text", "internal/textfile"}},
+		"internal/rediscache", "internal/text", "internal/textfile"}, outside: []string{"go.yaml.in/yaml/v3"}},
 	"cmd/quiesce-node":      {own: []string{"internal/node/nodecmd"}},
-	"internal/node/nodecmd": {own: []string{"internal/mapping", "internal/address", "internal/mysql", "internal/node/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/node/config", "internal/node/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}},
+	"internal/node/nodecmd": {own: []string{"internal/mapping", "internal/address", "internal/mysql", "internal/node/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/node/config", "internal/node/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}, outside: []string{"golang.org/x/term"}},
 	"internal/node": {own: []string{"internal/incident", "internal/cache/orphan", "internal/overload", "internal/cache/shard", "internal/cache/querycache", "transport", "internal/cache/claim", "internal/explain", "internal/cache/adopt", "internal/cache/repeat", "internal/address", "internal/reach", "internal/cache/plan", "internal/page", "internal/binlog", "outbox/capture", "internal/cache/health", "internal/cache/catalog", "internal/node/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/node/devcluster": {own: []string{"internal/pause", "client", "internal/node/config", "internal/node"}},

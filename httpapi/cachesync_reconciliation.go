@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/reconcile/bound"
 	"github.com/quiescehq/quiesce/reconcile/schedule"
 )
@@ -230,7 +231,7 @@ func (s *Server) reconciliationsUnder() map[uint64]ReconciliationProgress {
 
 func reconciliationOf(v view, x fsm.Reconciliation, under map[uint64]ReconciliationProgress) api.Reconciliation {
 	c := x.Counts
-	out := api.Reconciliation{ID: x.ID, Mapping: x.Mapping, Revision: x.Revision, Mode: string(x.Mode), State: string(x.State), Phase: api.ReconciliationPhaseRows, ApprovalFor: string(x.ApprovalFor), Reason: x.Reason,
+	out := api.Reconciliation{ID: x.ID, Mapping: x.Mapping, Revision: x.Revision, Mode: string(x.Mode), State: string(x.State), Phase: api.ReconciliationPhaseRows, ApprovalFor: string(x.ApprovalFor), Reason: secret.StoredError(x.Reason),
 		Range: rangeOf(x.ReconciliationOptions), Orphans: x.Orphans, FillMissing: x.Fill, Cap: x.Cap, CapPercent: x.CapPercent, Allowance: x.Allowance(), Removals: x.Removals,
 		ConfirmDelayMs: x.ConfirmMs, Rate: x.RateMax, Cursor: x.Cursor, Filled: x.Filled, Expected: sumOf(x.Expected), Actual: sumOf(x.Actual), AgeMs: v.since(x.StartedAt), Index: x.Index,
 		Counts: api.ReconciliationCounts{Rows: c.Rows, Equal: c.Equal, FormatOnly: c.FormatOnly, NotCached: c.NotCached, InFlight: c.InFlight, NotComparable: c.NotComparable, LeftOut: c.LeftOut, Stale: c.Stale, Missing: c.Missing,
@@ -264,6 +265,9 @@ func reconciliationOf(v view, x fsm.Reconciliation, under map[uint64]Reconciliat
 	out.Estimate, out.Percent = expectedRows(x)
 	if p, ok := under[x.ID]; ok && x.State == fsm.ReconciliationRunning {
 		out.Progress = &api.ReconciliationProgress{RowsPerSecond: p.RowsPerSecond, ETAMs: uint64(max(p.ETA, 0).Milliseconds()), Waiting: p.Waiting, Throttled: p.Throttled, Open: p.Open, ChunkRows: p.ChunkRows}
+	}
+	if !v.showsKeysOf(x.Mapping) {
+		hideKeysOfReconciliation(&out)
 	}
 	return out
 }
@@ -377,7 +381,7 @@ func findSchedule(v view, mapping string) (api.Schedule, uint64, fsm.Code) {
 	if !ok {
 		return api.Schedule{}, 0, fsm.CodeScheduleNotFound
 	}
-	return scheduleOf(x, time.Now()), x.Version, ""
+	return scheduleOf(v, x, time.Now()), x.Version, ""
 }
 
 func listSchedules(v view, q *Named, p *page) api.Schedules {
@@ -388,7 +392,7 @@ func listSchedules(v view, q *Named, p *page) api.Schedules {
 		}
 		take, further := p.named(x.Mapping, q.Prefix)
 		if take {
-			out.Schedules = append(out.Schedules, sized(p, scheduleOf(x, now)))
+			out.Schedules = append(out.Schedules, sized(p, scheduleOf(v, x, now)))
 		}
 		return further
 	})
@@ -396,13 +400,16 @@ func listSchedules(v view, q *Named, p *page) api.Schedules {
 	return out
 }
 
-func scheduleOf(x fsm.Schedule, now time.Time) api.Schedule {
+func scheduleOf(v view, x fsm.Schedule, now time.Time) api.Schedule {
 	limit, percent := x.Cap, x.CapPercent
 	out := api.Schedule{Mapping: x.Mapping, Version: x.Version, Next: []string{}, LastReconciliation: x.LastReconciliation, Skipped: x.Skipped, Index: x.Index,
 		PutSchedule: api.PutSchedule{Cron: x.Cron, Zone: x.Zone, JitterMs: x.JitterMs, ReconciliationOptions: api.ReconciliationOptions{Mode: string(x.Mode), Range: rangeOf(x.ReconciliationOptions), Orphans: x.Orphans,
 			FillMissing: x.Fill, Cap: &limit, CapPercent: &percent, ConfirmDelayMs: x.ConfirmMs, Rate: x.RateMax}}}
 	if sampled(x.ReconciliationOptions) {
 		out.Sample = float64(x.SamplePPM) / wholePPM
+	}
+	if !v.showsKeysOf(x.Mapping) {
+		hideKeysOfRange(out.Range)
 	}
 	if x.WindowFrom != "" || x.WindowTo != "" {
 		out.Window = &api.ReconciliationWindow{From: x.WindowFrom, To: x.WindowTo}

@@ -309,3 +309,14 @@ func TestRepairCache_RefusesWhatItCannotDo(t *testing.T) {
 	e.expect(post, "/v1/caches/pages/repair", "", `"id"`)
 	e.expect(post, "/v1/caches/pages/repair", "", "reconciliation_running")
 }
+
+func TestReconciliation_ErrorThatAnEarlierReleaseHasStoredIsFiltered(t *testing.T) {
+	t.Parallel()
+	e := newEdge(t)
+	id := e.startReconciliation("orders", "")
+	const own = `unexpected_error: redis target "cache": failed to authenticate: ERR unknown command `
+	e.must(fsm.FinishReconciliation{ID: id, Reason: own + "'auth', with args beginning with: 's3cret' "})
+	if got, want := e.reconciliation(id).Reason, own+"auth, with args beginning with: [hidden]"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

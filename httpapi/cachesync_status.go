@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/explain"
 )
 
@@ -43,6 +44,8 @@ func cacheShownTo(who caller, cache api.Cache) api.Cache {
 	if !who.rights.Cover(access.Operate, cache.Name) { // a key may have the values of a row in it
 		cache.Example = nil
 		cache.UncachedRow = ""
+		cache.Why = orphan.WithoutExamples(cache.Why)
+		cache.Note = orphan.WithoutExamples(cache.Note)
 	}
 
 	switch {

@@ -106,7 +106,7 @@ func (s *Server) streamChanges(c *gin.Context) {
 				id = 0 // a client that has received only a part of a revision must get all of it again
 			}
 			var now api.Change
-			s.view(func(v view) { now = s.changeOf(v, x) })
+			s.view(func(v view) { now = s.changeOf(v.seenBy(who), x) })
 			if !out.send(x.topic, id, now) {
 				return false
 			}

@@ -193,7 +193,7 @@ func listAudit(v view, q *auditListing, p *page) api.Audit {
 	v.AuditEntries(p.before(), func(a fsm.AuditEntry) bool {
 		take, further := p.row(strconv.FormatUint(a.ID, 10), strings.HasPrefix(a.Subject, q.Prefix))
 		if take {
-			out.Entries = append(out.Entries, sized(p, actOf(v, a)))
+			out.Entries = append(out.Entries, sized(p, v.auditEntryShown(actOf(v, a))))
 		}
 		return further
 	})

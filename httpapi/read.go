@@ -21,6 +21,7 @@ import (
 type view struct {
 	*fsm.State
 	now uint64
+	who caller // who will see the result; the zero value may see no key
 }
 
 // sessionName returns the name of a session for people: its own name, or SERVICE/NAME if it is the lease of an
@@ -45,7 +46,7 @@ func minus(a, b uint64) uint64 {
 
 func (s *Server) view(f func(v view)) {
 	now := s.rep.Now()
-	s.rep.View(func(st *fsm.State) { f(view{st, max(now, st.Now())}) })
+	s.rep.View(func(st *fsm.State) { f(view{State: st, now: max(now, st.Now())}) })
 }
 
 // fresh returns when a view shows everything that was acknowledged before the call. With api.Stale it returns at once.
@@ -124,7 +125,7 @@ func item[A any](s *Server, path, id string, find func(v view, subject string) (
 		who, visible := exchangeOf(ctx).who(), false
 		table, _, _ := strings.Cut(id, ".")
 		err := s.poll(ctx, in, reading{from: sourcesOf(table, subject), show: func(v view) []string {
-			out.Body, version, code = find(v, subject)
+			out.Body, version, code = find(v.seenBy(who), subject)
 			out.Index = v.Revision()
 			about, visible = v.names(table, subject), v.visible(who, levels[id], table, subject)
 			if code != "" {
@@ -172,7 +173,7 @@ func collection[I, A any, Q interface {
 				oldestFirst: exchangeOf(ctx).gin.GetHeader(headerLegacy) != "",
 				next:        func(name string) (string, bool) { return who.rights.Next(levels[id], name) },
 				sees:        func(key string) bool { return v.visible(who, levels[id], table, key) }}
-			out.Body, out.Index = list(v, q, p), p.index
+			out.Body, out.Index = list(v.seenBy(who), q, p), p.index
 			return p.shown()
 		}}
 		if f, has := any(q).(filter); has {

@@ -144,6 +144,9 @@ func cleanupOf(v view, x fsm.Cleanup) api.Cleanup {
 	if x.State == fsm.CleanupWaiting {
 		out.DueInMs = v.until(x.DueAt)
 	}
+	if !v.showsKeysOf(x.Target) && !v.showsKeysOf(x.Mapping) {
+		hideKeysOfCleanup(&out)
+	}
 	return out
 }
 

@@ -126,7 +126,7 @@ func (s *Server) whyCache(ctx context.Context, name string) (api.Why, error) {
 	under := s.reconciliationsUnder()
 	s.view(func(v view) {
 		if x, ok := v.Unfinished(name); ok && !x.Recheck {
-			open = append(open, reconciliationOf(v, x, under))
+			open = append(open, reconciliationOf(v.seenBy(exchangeOf(ctx).who()), x, under))
 		}
 	})
 	return explain.Cache(found[0], open), nil
@@ -138,7 +138,7 @@ func (s *Server) whyReconciliation(ctx context.Context, consistency, id string) 
 	}
 	var found api.Reconciliation
 	var code fsm.Code
-	s.view(func(v view) { found, _, code = s.findReconciliation(v, id) })
+	s.view(func(v view) { found, _, code = s.findReconciliation(v.seenBy(exchangeOf(ctx).who()), id) })
 	if code != "" {
 		return api.Why{}, absent(code, id, 0)
 	}

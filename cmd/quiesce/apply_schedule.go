@@ -40,6 +40,10 @@ func (p *filePlan) planSchedule(c *change, declared *api.PutSchedule) {
 	}
 	was := "none"
 	if present, exists := p.schedules[c.Name]; exists {
+		if appfile.IsHidden(present.Range) && declared.Range != nil { // otherwise such a token would always see a change
+			present.Range = declared.Range
+			p.say("warning: the range of the schedule of " + c.Name + " is not compared, because this token may not operate that cache")
+		}
 		was = appfile.ScheduleText(present)
 	}
 	if is := appfile.ScheduleText(*declared); is != was {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/text"
 	"github.com/quiescehq/quiesce/reconcile/schedule"
 )
 
@@ -79,6 +80,7 @@ func (e *scheduleEntry) options(r *reading) api.ReconciliationOptions {
 	if len(e.From)+len(e.To) > 0 {
 		r.require(!slices.Equal(e.From, e.To), "schedule.to", "must differ from the first key, because the range ends before it")
 		o.Range = &api.ReconciliationRange{From: keyParts(e.From), To: keyParts(e.To)}
+		r.require(!IsHidden(o.Range), "schedule", "has a hidden range; export the file with a token that may operate the cache")
 	}
 	if steps := math.Round(e.Sample * sampleSteps); e.Sample != 0 && steps != sampleSteps {
 		r.require(steps >= 1 && steps < sampleSteps, "schedule.sample", "must be between 0.000001 and 1")
@@ -103,9 +105,15 @@ func (r *reading) delay(name string, d time.Duration) uint64 {
 	return uint64(d.Milliseconds())
 }
 
+// IsHidden reports whether the cluster has hidden the keys of a range from a token that may only read. The range may be nil.
+func IsHidden(r *api.ReconciliationRange) bool {
+	hidden := keyParts([]string{text.Hidden})[0]
+	return r != nil && slices.ContainsFunc(slices.Concat(r.From, r.To), func(part json.RawMessage) bool { return slices.Equal(part, hidden) })
+}
+
 func keyParts(texts []string) (parts []json.RawMessage) {
-	for _, text := range texts {
-		part, _ := json.Marshal(text) // it cannot fail for a text
+	for _, written := range texts {
+		part, _ := json.Marshal(written) // it cannot fail for a text
 		parts = append(parts, part)
 	}
 	return parts

@@ -1,6 +1,7 @@
 package orphan
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -46,6 +47,12 @@ func (g Group) String() string {
 		return counted + " (" + examples + ")"
 	}
 }
+
+// examples matches the examples of [Group.String]. A key can contain a parenthesis, so it matches up to the last one.
+var examples = regexp.MustCompile(`(?s)( without a row) \(.*\)`)
+
+// WithoutExamples removes the keys of a [Group] from a sentence, for a reader who may not see keys.
+func WithoutExamples(sentence string) string { return examples.ReplaceAllString(sentence, "$1") }
 
 // AtRisk reports whether the keys can be deleted without a person's approval.
 func (g Group) AtRisk() bool { return g.Class.Fate(MissedChanges) == Delete }

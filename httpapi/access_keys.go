@@ -1,0 +1,84 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// The key of a row and a key of Redis are data: they can be an API key or the id of a session. So only a caller who may operate a cache
+// sees them. For other callers, a field that only has keys is absent, and a key within something else is text.Hidden.
+
+// seenBy returns the view for the response to a caller.
+func (v view) seenBy(who caller) view {
+	v.who = who
+	return v
+}
+
+// showsKeysOf reports whether the caller may see the keys of a cache, or those of a whole target.
+func (v view) showsKeysOf(name string) bool {
+	return name != "" && v.who.rights.Cover(access.Operate, name)
+}
+
+func hideKeysOfReconciliation(x *api.Reconciliation) {
+	x.Cursor = ""
+	x.Reason = orphan.WithoutExamples(x.Reason)
+	hideKeysOfRange(x.Range)
+	for i := range x.NotComparable {
+		x.NotComparable[i].PK = []string{}
+		x.NotComparable[i].Key = ""
+	}
+}
+
+// hideKeysOfRange leaves the bounds in place, because their absence would mean the whole table. r may be nil.
+func hideKeysOfRange(r *api.ReconciliationRange) {
+	if r == nil {
+		return
+	}
+	hidden := []json.RawMessage{raw(text.Hidden)}
+	r.From = slices.Repeat(hidden, len(r.From))
+	r.To = slices.Repeat(hidden, len(r.To))
+}
+
+func hideKeysOfCleanup(x *api.Cleanup) {
+	x.Samples = nil
+
+	// A pattern without a wildcard is a key. The slice belongs to the state.
+	x.Patterns = slices.Clone(x.Patterns)
+	for i, pattern := range x.Patterns {
+		if !strings.ContainsAny(pattern, "*?[") {
+			x.Patterns[i] = text.Hidden
+		}
+	}
+}
+
+// auditEntryShown hides the keys in an entry of the audit log, unless the caller may see them.
+func (v view) auditEntryShown(a api.AuditEntry) api.AuditEntry {
+	switch family, _, _ := strings.Cut(a.Action, "."); {
+	case family == "keys": // its subject is CACHE KEY
+		if cache, _, hasKey := strings.Cut(a.Subject, " "); hasKey && !v.showsKeysOf(cache) {
+			a.Subject = cache + " " + text.Hidden
+		}
+	case family == "cleanups", a.Action == "outbox.replay", a.Action == "outbox.discard":
+		a.Details = v.auditDetailsShown(a.Details)
+	}
+	return a
+}
+
+// auditDetailsShown takes details that end in "NAME: KEYS", where NAME is that of a cache or a target.
+func (v view) auditDetailsShown(details []string) (shown []string) {
+	for _, detail := range details {
+		about, _, hasKeys := strings.Cut(detail, ": ")
+		name := about[strings.LastIndexByte(about, ' ')+1:]
+		if hasKeys && !v.showsKeysOf(name) {
+			detail = about + ": " + text.Hidden
+		}
+		shown = append(shown, detail)
+	}
+	return shown
+}
