@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -31,6 +32,7 @@ func (s *Server) why(ctx context.Context, q *whyQuery) (*answer[api.Why], error)
 			}
 		}
 		out.Body, refused = v.why(q.About)
+		out.Body.Children = append(out.Body.Children, v.freezeReasons(v.names(kind+"s", subject))...)
 		if hint := s.refusalHint(who); hint != nil && v.hasLostInstance(kind, subject) {
 			out.Body.Children = append(out.Body.Children, hint...)
 		}
@@ -39,6 +41,25 @@ func (s *Server) why(ctx context.Context, q *whyQuery) (*answer[api.Why], error)
 		return nil, refused
 	}
 	return out, nil
+}
+
+// freezeReasons returns the operator's reason for each of some services that is frozen, as long as the audit log has it.
+func (v view) freezeReasons(services []string) (reasons []api.Why) {
+	for _, name := range services {
+		if service, _ := v.Service(name); !service.Freeze {
+			continue
+		}
+
+		v.AuditEntries(0, func(a fsm.AuditEntry) bool { // the newest comes first
+			isFreeze := a.Action == "services.freeze" && a.Subject == name
+			if isFreeze && a.Reason != "" {
+				reasons = append(reasons, api.Why{Text: fmt.Sprintf("%s was frozen with the reason %q.", name, a.Reason),
+					SinceMs: max(1, v.since(a.At)), Past: true})
+			}
+			return !isFreeze
+		})
+	}
+	return reasons
 }
 
 // hasLostInstance reports whether the subject of a question is a lost instance, or a service with one.

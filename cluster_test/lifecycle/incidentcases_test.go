@@ -46,6 +46,9 @@ func incidents() []incident {
 		{name: "the binlog account has another password", server: "source", says: wrongPassword, quotes: "1045", cause: newPassword("quiesce_binlog")},
 		{name: "the outbox account has another password", server: "source", says: wrongPassword, quotes: "1045", cause: newPassword("quiesce_outbox"),
 			way: api.WayTrigger},
+		{name: "the password has expired", server: "source", says: "expired", cause: expirePassword},
+		{name: "failed logins have blocked the account", server: "source", says: "blocked after too many failed logins", cause: blockAccount},
+		{name: "the outbox table is locked", server: "source", says: "lock on the table quiesce_outbox", cause: lockOutbox},
 		{name: "SELECT is revoked", server: "source", says: "denies the account a privilege", quotes: "SELECT command denied", everyDay: true,
 			before: alwaysReadRows, cause: revokeSelect},
 		{name: "SELECT is revoked before a repair", server: "source", says: "denies the account a privilege", quotes: "SELECT command denied",
@@ -123,6 +126,122 @@ func revokeSelect(s *scene) (fix func()) {
 
 func newPassword(account string) func(*scene) func() {
 	return inMySQL("ALTER USER "+account+" IDENTIFIED BY 'Another-pass-3'", "ALTER USER "+account+" IDENTIFIED BY '"+password+"'")
+}
+
+func expirePassword(s *scene) (fix func()) {
+	return inMySQL("ALTER USER quiesce_read PASSWORD EXPIRE", "ALTER USER quiesce_read IDENTIFIED BY '"+password+"'")(s)
+}
+
+// blockAccount is fixed with the statement that the status advises.
+func blockAccount(s *scene) (fix func()) {
+	limit, unblock := "ALTER USER quiesce_read FAILED_LOGIN_ATTEMPTS 2 PASSWORD_LOCK_TIME 1", "ALTER USER quiesce_read ACCOUNT UNLOCK"
+	if s.isMariaDB() {
+		limit, unblock = "SET GLOBAL max_password_errors = 2", "FLUSH PRIVILEGES"
+	}
+
+	s.exec(limit)
+	stranger := open(s.t, strings.Replace(s.dsn("quiesce_read"), password, "wrong", 1))
+	for range 10 { // a login of the node in between resets the count
+		_ = stranger.Ping()
+	}
+	s.killSessions()
+	return func() { s.exec(unblock) }
+}
+
+func lockOutbox(s *scene) (fix func()) {
+	session := services.Open(s.t, s.pair.MySQLAdminDSN)
+	services.Exec(s.t, session, "LOCK TABLES shop.quiesce_outbox WRITE") // its pool keeps the connection
+	return func() { services.Exec(s.t, session, "UNLOCK TABLES") }
+}
+
+func alterWaitsForATransaction(s *scene) string {
+	s.moveToWorld(newWorld(s.t, s.way, 1))
+	s.addQuietCaches("@")
+	holder := services.Open(s.t, s.dsn("app"))
+	session := services.Value[string](s.t, holder, "SELECT CONNECTION_ID()")
+	services.ExecAll(s.t, holder, "BEGIN", s.named("SELECT * FROM @")) // its pool keeps the connection
+
+	migration := admin(s.t, s.pair)
+	altered := make(chan error, 1)
+	go func() {
+		_, err := migration.Exec(s.named("/* a migration */ ALTER TABLE @ ADD INDEX (price)"))
+		altered <- err
+	}()
+	s.eventually("the ALTER to wait", func() bool {
+		return len(s.texts("SELECT id FROM information_schema.PROCESSLIST WHERE state LIKE '%metadata lock' AND info LIKE '/* a m%'", 0)) > 0
+	})
+	s.redis.Do("FLUSHALL")
+	s.awaitText("why", s.printing("why"), "held by the open transaction of session "+session)
+
+	s.exec("KILL " + session)
+	if err := <-altered; err != nil {
+		s.t.Fatal(err)
+	}
+	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
+	return reported
+}
+
+func frozenService(s *scene) string {
+	s.moveToWorld(newWorld(s.t, s.way, 1))
+	s.cluster.Shell().Start(s.t, "exec quiesce run --service web -- sleep 600")
+	s.awaitText("the instances", s.printing("instance ls"), "ready")
+	s.quiesce("service freeze web --reason 'the sale ends at noon'", 0)
+	s.awaitText("why web", s.printing("why web"), "is frozen", "the sale ends at noon")
+	s.quiesce("service unfreeze web", 0)
+	if out := s.printing("why web")(); strings.Contains(out, "noon") {
+		s.t.Errorf("the reason outlives the freeze:\n%s", out)
+	}
+	return reported
+}
+
+func oneServerOfARedisClusterFails(s *scene) string {
+	servers := services.OwnCluster(s.t, "--cluster-node-timeout", "600000") // so that no replica takes over
+	s.beginWithTarget("redis+cluster://" + strings.Join(servers.Addrs, ","))
+	failing := servers.Primaries[servers.Owner(s.named("@:1"))]
+
+	s.suffer(failing.Addr, "min-replicas-to-write", func() func() {
+		failing.Do("CONFIG", "SET", "min-replicas-to-write", 5)
+		return func() { failing.Do("CONFIG", "SET", "min-replicas-to-write", 0) }
+	})
+	s.suffer(failing.Addr, "Redis does not respond", func() func() {
+		failing.Freeze()
+		return failing.Thaw
+	})
+	s.suffer(failing.Addr, "Redis has too many connections", func() func() { return useUpClients(failing) })
+	return reported
+}
+
+func primaryBehindSentinelHasTooManyConnections(s *scene) string {
+	set := services.OwnSentinels(s.t)
+	for _, sentinel := range set.Sentinels { // so that the replica does not take over
+		sentinel.Do("SENTINEL", "SET", set.Name, "down-after-milliseconds", 600000)
+	}
+	s.beginWithTarget("redis+sentinel://" + strings.Join(set.Addrs, ",") + "/" + set.Name)
+	s.suffer(set.Primary.Addr, "Redis has too many connections", func() func() { return useUpClients(set.Primary) })
+	return reported
+}
+
+func useUpClients(server *services.RedisServer) (fix func()) {
+	server.Do("CONFIG", "SET", "maxclients", 1)
+	server.Do("CLIENT", "KILL", "TYPE", "normal")
+	return func() { server.Do("CONFIG", "SET", "maxclients", 1000) }
+}
+
+func (s *scene) beginWithTarget(url string) {
+	s.moveToWorld(newWorld(s.t, s.way, 1, func(o *harness.Options) { o.Redis = url }))
+	s.addQuietCaches("@")
+}
+
+// suffer requires that why names a failure of Redis and its server, and that all is well after the fix.
+func (s *scene) suffer(addr, says string, cause func() (fix func())) {
+	fix := cause()
+	s.exec("UPDATE @ SET price = price + 1")
+	s.awaitText("why", s.printing("why"), says, " at "+addr+": ")
+	if out := s.printing("why")(); strings.Contains(out, ","+addr) || strings.Contains(out, addr+",") {
+		s.t.Errorf("why lists all servers:\n%s", out)
+	}
+	fix()
+	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 }
 
 // killSessions makes the nodes log in again, because open sessions keep their password and their privileges.

@@ -43,6 +43,10 @@ func incidentCases() (all []trial) {
 	}
 	return append(all,
 		trial{name: "incident: an access token is refused", way: api.WayBinlog, own: true, play: refusedToken},
+		trial{name: "incident: an ALTER waits for a transaction", way: api.WayBinlog, own: true, play: alterWaitsForATransaction},
+		trial{name: "incident: a service is frozen", way: api.WayBinlog, own: true, play: frozenService},
+		trial{name: "incident: one server of a Redis Cluster fails", way: api.WayBinlog, own: true, play: oneServerOfARedisClusterFails},
+		trial{name: "incident: Redis behind Sentinel has too many connections", way: api.WayBinlog, own: true, play: primaryBehindSentinelHasTooManyConnections},
 		trial{name: "incident: the table is renamed for good", way: api.WayBinlog, own: true, play: renamedForGood},
 		trial{name: "incident: MySQL and Redis fail under twenty caches", way: api.WayBinlog, own: true, play: bothFailUnderTwentyCaches},
 		trial{name: "incident: the leader changes while capture is broken", way: api.WayBinlog, own: true, play: ageOutlivesLeader})

@@ -247,6 +247,7 @@ func (w *wiring) openHealth(prober *reach.Prober) {
 		Spots:      w.reconciler,
 		Templates:  w.scout,
 		Incident:   w.incidents.Of,
+		Blockers:   w.servers.blockers,
 		FenceFault: w.readers.relays.FenceFault,
 		PrefixNote: w.queryCaches.Note,
 		Logger:     w.logger,

@@ -106,12 +106,20 @@ func (m *mover) step(ctx context.Context) time.Duration {
 	return m.pace(read, whole, time.Since(began))
 }
 
+// errOutboxLocked is an incident, unlike the lock on a cached table, because barriers of every cache of the source wait for the relay.
+var errOutboxLocked = &incident.Diagnosis{
+	Cause: "another MySQL session holds a lock on the table quiesce_outbox, as LOCK TABLES does; end that session, or let it unlock its tables",
+}
+
 // noteIncident reports the result of a step. A failure that is not the server's counts as a success.
 func (m *mover) noteIncident(err error) {
 	for _, other := range []error{errFull, errNotLogged, errMapper, mysql.ErrNoTables} {
 		if errors.Is(err, other) {
 			err = nil
 		}
+	}
+	if errors.Is(err, mysql.ErrLocked) {
+		err = errOutboxLocked
 	}
 	m.task.Incidents.Note(incident.Attempt{Kind: fsm.ServerSource, Server: m.name, Activity: incident.ReadingOutbox}, err)
 }

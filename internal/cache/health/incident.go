@@ -27,6 +27,17 @@ func (t *Task) observeIncidents(f *Facts) {
 	}
 }
 
+// withBlockers adds to the status of a cache that is held up which sessions keep its table locked.
+func (t *Task) withBlockers(status api.Cache, f *Facts) api.Cache {
+	if t.Blockers == nil || status.Why == "" {
+		return status
+	}
+	if blockers := t.Blockers(f.Mapping.Source, f.Spec.TableName()); blockers != "" {
+		status.Why += "; " + blockers
+	}
+	return status
+}
+
 // targetFailing returns a finding while Redis fails, even if no change waits, because the next one would not arrive.
 func (f *Facts) targetFailing() *finding {
 	if f.TargetIncident == nil {

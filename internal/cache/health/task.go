@@ -63,6 +63,9 @@ type Parts struct {
 	Incident func(kind fsm.ServerKind, server, cache string) *api.Incident
 	// Delivered returns how many rows of a mapping were delivered so far. It may be nil.
 	Delivered func(mapping string) uint64
+	// Blockers names the sessions that keep the table of a cache locked, or returns "". It may be nil.
+	Blockers func(source string, table mapping.TableName) string
+
 	// FenceFault is implemented by relay.Task. It may be nil.
 	FenceFault func(source string) (why, next string)
 	// Rows returns where the values of a cache come from. It may be nil.
@@ -190,7 +193,7 @@ func (t *Task) Status(name string) []api.Cache {
 				f.Level = level
 				f.progress = progress
 				t.observeIncidents(f)
-				all = append(all, t.withRows(Decide(f).Status, f))
+				all = append(all, t.withBlockers(t.withRows(Decide(f).Status, f), f))
 			}
 			return name == ""
 		})
