@@ -64,10 +64,11 @@ func (o *outdatedTokens) shownTo(who caller) (all []api.OutdatedToken) {
 		switch {
 		case use.isOver():
 		case who.rights.Any(access.Admin):
-			all = append(all, api.OutdatedToken{Name: name, Refused: use.refused, Requests: use.requests, AgeMs: ageMs})
+			all = append(all, api.OutdatedToken{Name: name, Refused: use.refused, Unknown: name == "", Requests: use.requests, AgeMs: ageMs})
 		case use.refused && len(all) == 0:
-			all = append(all, api.OutdatedToken{Refused: true, Requests: use.requests, AgeMs: ageMs})
+			all = append(all, api.OutdatedToken{Refused: true, Unknown: name == "", Requests: use.requests, AgeMs: ageMs})
 		case use.refused:
+			all[0].Unknown = false // only the first name can be empty
 			all[0].Requests += use.requests
 			all[0].AgeMs = min(all[0].AgeMs, ageMs)
 		}

@@ -3,7 +3,9 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
@@ -154,13 +156,15 @@ func cancelRollout(id uint64, b *api.RolloutWish) fsm.Command {
 
 type rolloutListing struct {
 	Listing
-	State []string `query:"state,explode" enum:"draft,running,paused,succeeded,failed,cancelled"`
+	State  []string `query:"state,explode" enum:"draft,running,paused,succeeded,failed,cancelled"`
+	Prefix string   `query:"prefix" maxLength:"256" doc:"Only rollouts with a service whose name begins so"`
 }
 
 func listRollouts(v view, q *rolloutListing, p *page) api.Rollouts {
 	out := api.Rollouts{Rollouts: []api.Rollout{}}
 	inOrder(p, v.NewestRollouts, v.Rollouts, func(x fsm.Rollout) bool {
-		take, further := p.row(keyOf(x.ID), among(q.State, x.State))
+		hasService := slices.ContainsFunc(x.Rules.Services, func(name string) bool { return strings.HasPrefix(name, q.Prefix) })
+		take, further := p.row(keyOf(x.ID), hasService && among(q.State, x.State))
 		if take {
 			out.Rollouts = append(out.Rollouts, sized(p, rolloutOf(v, x, false)))
 		}

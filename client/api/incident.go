@@ -17,6 +17,7 @@ type Incident struct {
 type OutdatedToken struct {
 	Name     string `json:"name,omitempty" doc:"Only for administrators; absent if the token was revoked or never existed"`
 	Refused  bool   `json:"refused" doc:"If false, the secret works until the renewal of the token is finished"`
+	Unknown  bool   `json:"unknown,omitempty" doc:"The cluster has no such token, so anybody who reaches a node may have sent it"`
 	Requests uint64 `json:"requests"`
 	AgeMs    uint64 `json:"age_ms" doc:"Time since the last of these requests"`
 }

@@ -33,6 +33,7 @@ func TestLong_PageWorksInChromium(t *testing.T) {
 	check("an application's own cache is adopted", w.adoptCache)
 	check("a cache has charts of its changes and its delay", w.chartsOfCache)
 	check("a stuck rollout is explained in the words of quiesce why", w.stuckRollout)
+	check("a command in a sentence looks like one, and long lists have a filter", w.commandsAndFilters)
 	check("a lock is revoked, and updates keep a half-typed reason", w.revoke)
 	check("markup in a name stays text, also in an update", w.markup)
 	r.Check("a node signs a token in, which then sees only its names", w.signIn)

@@ -170,6 +170,35 @@ func (w *world) stuckRollout(t harness.T) {
 	w.shoot(t, "instance")
 }
 
+func (w *world) commandsAndFilters(t harness.T) {
+	w.Must(t, "quiesce outbox pause --target cache --reason 'a new Redis'")
+	w.open(t, "")
+	w.await(t, "only when the operator's reason")
+	const commands = `[...document.querySelectorAll("#attention code")].map(c => c.textContent + " in " + getComputedStyle(c).fontFamily).join("; ")`
+	if got := must(t, w.tab, chromedp.Evaluate[string](commands)); !regexp.MustCompile(`quiesce outbox resume --target cache in [^;]*monospace`).MatchString(got) {
+		t.Errorf("the commands on the page are: %s", got)
+	}
+	w.shoot(t, "commands")
+	w.Must(t, "quiesce outbox resume --target cache")
+
+	for i := range 12 {
+		w.Start(t, fmt.Sprintf("exec quiesce run --service workers --name worker-%02d -- sleep 3600", i))
+	}
+	harness.Until(t, "the service exists", func() bool { return w.Run(t, "quiesce why workers").Code == 0 })
+	w.open(t, "service?name=workers")
+	w.await(t, "worker-00", "worker-10", "worker-11", "Name begins with")
+	w.press(t, "Name begins with", "worker-1"+enter)
+	harness.Until(t, "the filter leaves two instances", func() bool {
+		return must(t, w.tab, chromedp.Evaluate[int](`document.querySelectorAll("[data-key=instances] tbody tr").length`)) == 2
+	})
+	w.shoot(t, "filter")
+
+	w.open(t, "rollouts")
+	w.await(t, "restart shop")
+	w.press(t, "Name begins with", "work"+enter)
+	w.await(t, "No rollout has a service with that prefix.")
+}
+
 func (w *world) revoke(t harness.T) {
 	holder := func() uint64 {
 		var found api.Locks

@@ -59,16 +59,15 @@ func (c *cli) whyCommand() *cobra.Command {
 }
 
 func (c *cli) showConcerns(ctx context.Context, check bool) error {
-	why, err := page.NeedsAttention(ctx, c.call)
+	found, err := page.NeedsAttention(ctx, c.call)
 	if err != nil {
 		return err
 	}
-	if err := c.show(why, func(w io.Writer) { writeWhy(w, why, "") }); err != nil {
+	if err := c.show(found.Why, func(w io.Writer) { writeWhy(w, found.Why, "") }); err != nil {
 		return err
 	}
 
-	needsAttention := len(why.Children) > 0 || why.Next != "" // a cluster without a leader may have only advice
-	if check && needsAttention {
+	if check && found.FailsCheck {
 		return silently(exitDivergent)
 	}
 	return nil

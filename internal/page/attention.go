@@ -12,26 +12,32 @@ import (
 	"github.com/quiescehq/quiesce/internal/explain"
 )
 
-// NeedsAttention returns what the overview lists under that title, for the command line.
-func NeedsAttention(ctx context.Context, call Call) (api.Why, error) {
+// Attention is what the overview lists under "Needs attention".
+type Attention struct {
+	api.Why
+	FailsCheck bool // a monitor should raise an alarm
+}
+
+// NeedsAttention returns that list for the command line.
+func NeedsAttention(ctx context.Context, call Call) (Attention, error) {
 	const listedMax = 50
 	var cluster api.Cluster
 	if err := call(ctx, http.MethodGet, "/v1/cluster", nil, &cluster); err != nil {
 		leaderless := call(ctx, http.MethodGet, link("/v1/cluster", "consistency", api.Stale), nil, &cluster) == nil && cluster.Leader == ""
 		if !leaderless {
-			return api.Why{}, err
+			return Attention{}, err
 		}
 	}
 
 	about := explain.Cluster(cluster)
 	if cluster.Leader == "" {
-		return about, nil
+		return Attention{Why: about, FailsCheck: true}, nil
 	}
 
 	r := &reader{ctx: ctx, call: call}
 	found := attention(r, listedMax)
 	if len(r.problems) > 0 {
-		return api.Why{}, errors.New(strings.Join(r.problems, "; "))
+		return Attention{}, errors.New(strings.Join(r.problems, "; "))
 	}
 
 	all := slices.Concat(about.Children, explain.BackupFaults(cluster.Nodes))
@@ -46,7 +52,13 @@ func NeedsAttention(ctx context.Context, call Call) (api.Why, error) {
 	if len(all) == 0 {
 		summary = "Nothing needs attention. " + summary
 	}
-	return api.Why{Text: summary, Children: all}, nil
+
+	// Any stranger can send an unknown token, so that is listed, but raises no alarm.
+	alarms := len(all)
+	if slices.ContainsFunc(cluster.OutdatedTokens, func(t api.OutdatedToken) bool { return t.Unknown }) {
+		alarms--
+	}
+	return Attention{Why: api.Why{Text: summary, Children: all}, FailsCheck: alarms > 0}, nil
 }
 
 // concerns has what needs attention besides the nodes, the worst first.

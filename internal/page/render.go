@@ -27,8 +27,8 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"multiline": multiline, "facts": facts, "indented": indented, "purpose": purpose, "deed": deed, "size": text.Size,
 		"unchecked": explain.Unchecked, "evidence": explain.Evidence, "expiry": explain.Expiry,
 		"differences": explain.Differences, "contains": slices.Contains[[]string],
-		"reassures": explain.Reassures,
-		"counted":   text.Count, "backupFaults": explain.BackupFaults, "noBackups": explain.NoBackups,
+		"reassures": explain.Reassures, "phrases": phrases,
+		"counted": text.Count, "backupFaults": explain.BackupFaults, "noBackups": explain.NoBackups,
 	}).ParseFS(files, "templates/*.html"))
 	sets := map[string]*template.Template{}
 	for _, name := range slices.AppendSeq([]string{"sign-in", "refused"}, maps.Keys(screens)) {

@@ -143,6 +143,8 @@ func rollout(r *reader) data {
 	}
 	cut := false
 	for i, step := range found.Steps {
+		step.Targets = slices.DeleteFunc(step.Targets, func(t api.RolloutTarget) bool { return !strings.HasPrefix(t.Name, r.query.Get("prefix")) })
+		found.Steps[i].Targets = step.Targets
 		if len(step.Targets) > targetsMax {
 			open := slices.DeleteFunc(step.Targets, func(t api.RolloutTarget) bool { return t.State == api.TargetDone })
 			found.Steps[i].Targets, cut = open[:min(len(open), targetsMax)], true
