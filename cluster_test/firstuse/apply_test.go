@@ -189,3 +189,28 @@ func TestAdd_SecondServersWorkAndUninstallRemovesAll(t *testing.T) {
 		t.Errorf("%d tables, %d accounts and these keys are left: %s", tables, u.accounts(), keys)
 	}
 }
+
+func TestRepair_OfAnEmptyTableSucceeds(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.exec("DELETE FROM shop.orders")
+	u.withNode("")
+	u.want("quiesce cache add orders && quiesce cache repair orders", 0)
+}
+
+func TestExport_IsAcceptedAfterAParentsColumnIsRenamed(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.exec(shopTables)
+	u.withNode("")
+	u.want("quiesce cache add items --parent orders --exclude secret", 0)
+	u.want("quiesce cache add some --table items --parent orders --columns id,orders.item", 0)
+	u.want("quiesce cache adopt products --key 'product:{id}' --parent orders:id --columns orders.item", 0)
+	u.exec("ALTER TABLE shop.orders RENAME COLUMN item TO title")
+	u.await("quiesce cache status | grep -c -e --renamed", 0, "2")
+	u.want("quiesce cache add items --renamed orders.item=title && quiesce cache add some --renamed orders.item=title", 0)
+	u.want("quiesce export | quiesce apply -f - --yes", 0, "exported with all columns", "The plan was applied")
+	u.want("quiesce cache wait && quiesce export | quiesce diff -f -", 0, "Nothing to change")
+}

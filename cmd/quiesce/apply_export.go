@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -53,6 +54,9 @@ func (c *cli) export(ctx context.Context, name string) error {
 		if scheduled && !isUsualSchedule(schedule, mapping.SpecOf(m.Spec)) {
 			file.AddSchedule(m.Name, schedule)
 		}
+		if appfile.IsHidden(schedule.Range) {
+			c.say("warning: the range of the schedule of " + m.Name + " is hidden, because this token may not operate that cache")
+		}
 	}
 
 	format := formatYAML
@@ -92,13 +96,35 @@ func (c *cli) spelledOut(ctx context.Context, m api.Mapping) mapping.Spec {
 	if spec.Codec == 0 && spec.Mode != mapping.Invalidate && c.mayHaveFloats(ctx, spec) {
 		spec.Codec = 1
 	}
+
+	// Once a named column of a parent is gone, every column invalidates, because it may have been renamed to any of them.
+	for i, parent := range spec.Parents {
+		if spec.Mode == mapping.Invalidate && c.lacksColumn(ctx, spec, parent) {
+			c.say("warning: cache " + m.Name + " names a column that " + parent.Table + " no longer has, so it is exported with all columns of that parent")
+			spec.Parents[i].Columns = nil
+		}
+	}
 	return spec
 }
 
+// lacksColumn reports whether the table of a parent is known to lack one of the columns that the parent names.
+func (c *cli) lacksColumn(ctx context.Context, spec mapping.Spec, parent mapping.Parent) bool {
+	table, err := c.describeTable(ctx, spec.Source, mapping.TableName{Database: spec.Database, Table: parent.Table})
+	isGone := func(named mapping.ColumnSpec) bool {
+		return !slices.ContainsFunc(table.Columns, func(column api.TableColumn) bool { return strings.EqualFold(column.Name, named.Name) })
+	}
+	return err == nil && slices.ContainsFunc(parent.Columns, isGone)
+}
+
+func (c *cli) describeTable(ctx context.Context, source string, name mapping.TableName) (table api.Table, err error) {
+	path := withQuery("/v1/sources/"+url.PathEscape(source)+"/table", url.Values{"name": {name.String()}})
+	err = c.call(ctx, http.MethodGet, path, nil, &table)
+	return table, err
+}
+
 func (c *cli) mayHaveFloats(ctx context.Context, spec mapping.Spec) bool {
-	var table api.Table
-	path := withQuery("/v1/sources/"+url.PathEscape(spec.Source)+"/table", url.Values{"name": {spec.TableName().String()}})
-	if c.call(ctx, http.MethodGet, path, nil, &table) != nil {
+	table, err := c.describeTable(ctx, spec.Source, spec.TableName())
+	if err != nil {
 		return true
 	}
 	return slices.ContainsFunc(table.Columns, func(column api.TableColumn) bool {

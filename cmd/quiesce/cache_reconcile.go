@@ -272,12 +272,12 @@ func reconciliationTable(reconciliations []api.Reconciliation) *table {
 		scope := p.Mapping + " " + scopeOfReconciliation(p)
 		trend := ""
 		if last, known := before[scope]; known && p.State == api.ReconciliationDone {
-			trend = trendOf(foundIn(last), foundIn(p))
+			trend = trendOf(comparedDifferences(last), comparedDifferences(p))
 		}
 		if p.State == api.ReconciliationDone {
 			before[scope] = p
 		}
-		t.add(number(p.ID), p.Mapping, words(p.Mode), scopeOfReconciliation(p), words(p.State), number(p.Counts.Rows), number(foundIn(p)), trend, number(p.Counts.InFlight), number(p.Counts.Repaired),
+		t.add(number(p.ID), p.Mapping, words(p.Mode), scopeOfReconciliation(p), words(p.State), number(p.Counts.Rows), differencesCell(p), trend, number(p.Counts.InFlight), number(p.Counts.Repaired),
 			span(p.AgeMs), cmp.Or(standsStill(p), p.Reason))
 	}
 	return t
@@ -291,6 +291,19 @@ func foundIn(p api.Reconciliation) uint64 {
 		return found
 	}
 	return found + p.Keys.Orphan
+}
+
+// comparedDifferences leaves out the keys that were treated as stale because their values cannot be read.
+func comparedDifferences(p api.Reconciliation) uint64 {
+	found := foundIn(p)
+	return found - min(found, p.UncheckedRows)
+}
+
+func differencesCell(p api.Reconciliation) string {
+	if p.UncheckedKeys == 0 {
+		return number(foundIn(p))
+	}
+	return fmt.Sprintf("%d (%d unchecked)", comparedDifferences(p), p.UncheckedKeys)
 }
 
 // trendOf describes the change between two reconciliations of the same rows.

@@ -373,6 +373,9 @@ func writeNotComparable(w io.Writer, reasons []api.NotComparable) {
 		if n.Key != "" {
 			example = n.Key
 		}
+		if len(n.PK) == 0 && n.Key == "" { // the token may not see keys
+			example = text.Hidden
+		}
 		fmt.Fprintf(w, "  %s: %s, such as %s\n", thousands(n.Rows), plain(n.Reason), plain(example))
 	}
 }
@@ -533,9 +536,14 @@ func unlessClean(p api.Reconciliation, cache string) error {
 			"compare again to check these rows; quiesce cache status shows whether a pause delays them")
 	case compared:
 		return nil
+	case c.Rows+c.LeftOut == 0 && hasSearchedAllKeys(p) && p.Mode != api.ReconciliationDryRun: // an empty table has an empty cache
+		return nil
 	}
 	return &exitError{exitNothing, errors.New("nothing was compared: " + whyNothing(c, cache))}
 }
+
+// hasSearchedAllKeys reports whether a reconciliation has looked for keys without a row to its end.
+func hasSearchedAllKeys(p api.Reconciliation) bool { return p.Keys != nil && p.Clean }
 
 func whyNothing(c api.ReconciliationCounts, cache string) string {
 	switch {
