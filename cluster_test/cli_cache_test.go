@@ -44,7 +44,7 @@ func TestCLI_CacheAddFillsAndFollows(t *testing.T) {
 	}
 
 	deaf := harness.Start(t, harness.Options{Nodes: 1, MySQL: place.MySQLDSN, Redis: place.RedisAddr})
-	add(deaf, 1, "sources.main.outbox.dsn", "nothing was changed")
+	add(deaf, 1, "quiesce-node add --outbox --name main", "nothing was changed")
 	holds("")
 
 	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: place.MySQLDSN, Outbox: place.MySQLDSN, Redis: place.RedisAddr})

@@ -84,7 +84,7 @@ var house = map[string]room{
 
 	"internal/textfile":   {},
 	"internal/address":    {own: []string{"internal/textfile"}, outside: []string{"golang.org/x/term"}},
-	"internal/appfile":    {own: []string{"client/api", "fsm", "internal/mapping", "internal/textfile", "internal/yamlfile", "reconcile/schedule"}},
+	"internal/appfile":    {own: []string{"client/api", "fsm", "internal/mapping", "internal/text", "internal/textfile", "internal/yamlfile", "reconcile/schedule"}},
 	"internal/yamlfile":   {outside: []string{yamlLib}},
 	"client/pacing":       {},
 	"internal/overload":   {},

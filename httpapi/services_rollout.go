@@ -156,14 +156,14 @@ func cancelRollout(id uint64, b *api.RolloutWish) fsm.Command {
 
 type rolloutListing struct {
 	Listing
-	State  []string `query:"state,explode" enum:"draft,running,paused,succeeded,failed,cancelled"`
-	Prefix string   `query:"prefix" maxLength:"256" doc:"Only rollouts with a service whose name begins so"`
+	State         []string `query:"state,explode" enum:"draft,running,paused,succeeded,failed,cancelled"`
+	ServicePrefix string   `query:"service_prefix" maxLength:"256" doc:"Only rollouts with a service whose name begins so"`
 }
 
 func listRollouts(v view, q *rolloutListing, p *page) api.Rollouts {
 	out := api.Rollouts{Rollouts: []api.Rollout{}}
 	inOrder(p, v.NewestRollouts, v.Rollouts, func(x fsm.Rollout) bool {
-		hasService := slices.ContainsFunc(x.Rules.Services, func(name string) bool { return strings.HasPrefix(name, q.Prefix) })
+		hasService := slices.ContainsFunc(x.Rules.Services, func(name string) bool { return strings.HasPrefix(name, q.ServicePrefix) })
 		take, further := p.row(keyOf(x.ID), hasService && among(q.State, x.State))
 		if take {
 			out.Rollouts = append(out.Rollouts, sized(p, rolloutOf(v, x, false)))

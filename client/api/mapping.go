@@ -154,7 +154,8 @@ type MappingSetup struct {
 	FreeBytes *uint64  `json:"free_bytes,omitempty" doc:"Memory up to 90 % of maxmemory; absent without a limit"`
 	Evicted   uint64   `json:"evicted" doc:"Keys that Redis has evicted since its start"`
 
-	NoOutbox bool `json:"no_outbox,omitempty" doc:"The way is outbox, but the source has no outbox account or no outbox table, so only direct events work"`
+	NoOutbox      bool `json:"no_outbox,omitempty" doc:"The way is outbox, but the source has no outbox account, so only direct events work"`
+	NoOutboxTable bool `json:"no_outbox_table,omitempty" doc:"It has that account, but no outbox table that the account may read"`
 
 	Existing   *ExistingKeys `json:"existing,omitempty" doc:"Absent if Redis seems to have no such key, or the present mapping has written them"`
 	ScanDenied bool          `json:"scan_denied,omitempty" doc:"The account may not use SCAN, so only the keys of the table's first rows were examined"`

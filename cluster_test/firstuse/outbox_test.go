@@ -67,7 +67,7 @@ func TestOutbox_SQLCanBeLeftToAnAdministrator(t *testing.T) {
 	must(t, node.Signal(syscall.SIGHUP))
 	node.AwaitOutput(t, "reloaded")
 	u.exec("CREATE TABLE shop.items (id INT PRIMARY KEY)")
-	u.want("quiesce cache add items --way outbox", 1, "nothing was changed", addOutbox)
+	u.want("quiesce cache add items --way outbox --dry-run", 0, "cannot read a table quiesce_outbox", addOutbox)
 
 	u.exec(printedSQL(printed))
 	u.await("quiesce cache add items --way outbox", 0)

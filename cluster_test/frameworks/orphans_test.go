@@ -115,7 +115,7 @@ func TestOrphans_StayWhileNoChangeIsMissed(t *testing.T) {
 	w.set("product:900", product(900))
 	w.want(adoptProducts, 0, "(product:900) will stay now, but will be deleted if the cache ever misses changes")
 	w.set("product:901", product(901))
-	w.await("quiesce cache status products --check", 0, "keys without a row, such as product:90")
+	w.await("quiesce cache status products --check", 0, "keys without a row (such as product:90")
 	w.want("quiesce reconciliation ls | grep -c products | grep -x 1", 0)
 	w.want("quiesce cache repair products --dry-run", 0, "kept 2 keys without a row", "orphan product:900")
 

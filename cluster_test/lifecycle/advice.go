@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -153,10 +154,23 @@ func (s *scene) obey(cache api.Cache) {
 		services.RunTool(s.t, s.pair.MySQLAdminDSN, cache.Next, services.Client(s.t))
 		return
 	}
+	if strings.HasPrefix(cache.Next, "quiesce-node add ") {
+		s.addToConfiguration(cache.Next)
+		return
+	}
 	const foundDifferences = 65
 	if out, code := s.shell(s.t, s.withPrograms(cache.Next)); code != 0 && code != foundDifferences {
 		s.t.Fatalf("%s ends with %d: %s", cache.Next, code, out)
 	}
+}
+
+// addToConfiguration runs a command with the answers to its questions, and reloads the node.
+func (s *scene) addToConfiguration(command string) {
+	node, administrator := s.cluster.Nodes[0], configOf(s.t, s.pair.MySQLAdminDSN)
+	administrator.DBName = database
+	answers := " --yes --mysql '" + administrator.FormatDSN() + "' '" + filepath.Dir(node.Config()) + "'"
+	s.run(s.t, s.withPrograms(command+answers)).Want(s.t, 0, "SIGHUP")
+	node.Signal(syscall.SIGHUP)
 }
 
 // withPrograms lets a command find the other programs that an operator has.

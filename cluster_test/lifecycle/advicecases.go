@@ -117,13 +117,7 @@ func tableAdvice() []advised {
 			cause: executing("DROP TRIGGER quiesce_@_au", "UPDATE @ SET price = 77")},
 		{reason: api.CacheDirectEvents, when: "the source has no outbox account", own: true, entry: "way: outbox", unreported: true,
 			options: func(o *harness.Options) { o.Outbox = "" },
-			cause: func(s *scene) func() {
-				return func() {
-					node := s.cluster.Nodes[0]
-					account := fmt.Sprintf(", outbox: {dsn: %q}}}", s.dsn("quiesce_outbox"))
-					s.withoutNodes(func() { node.Settings["sources"] = strings.TrimSuffix(node.Settings["sources"], "}}") + account })
-				}
-			}},
+			cause:   func(*scene) func() { return nil }},
 		{reason: api.CacheRowsNotComparable, when: "a row is too large", says: "could not be compared", cause: func(s *scene) func() {
 			s.unlogged("INSERT INTO @ VALUES (50, 1, REPEAT('x', 9000000), 1)")
 			s.try("cache repair @")

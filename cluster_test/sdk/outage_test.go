@@ -183,7 +183,7 @@ func TestEnqueueTx_WithoutItsTableNamesTheCommand(t *testing.T) {
 		w.db.Tx(t.Context(), func(tx *sql.Tx) error { return errOf(w.app.EnqueueTx(t.Context(), tx, "main", order(1))) }),
 		errOf(w.app.InTx(t.Context(), w.db, []client.Change{order(1)}, nil)),
 	} {
-		if err == nil || !strings.Contains(err.Error(), "quiesce source tables") {
+		if err == nil || !strings.Contains(err.Error(), "quiesce-node add --outbox") {
 			t.Errorf("got %v", err)
 		}
 	}

@@ -133,7 +133,10 @@ func instance(r *reader) data {
 	return data{"Instance": found, "Why": r.why("instance", found.ID)}
 }
 
-func rollouts(r *reader) data { return data{"Rollouts": list[api.Rollouts](r, "/v1/rollouts")} }
+func rollouts(r *reader) data {
+	query := []string{"limit", rowsMax, "service_prefix", r.query.Get("prefix"), "cursor", r.query.Get("cursor")}
+	return data{"Rollouts": read[api.Rollouts](r, "/v1/rollouts", query...)}
+}
 
 func rollout(r *reader) data {
 	const targetsMax = 100

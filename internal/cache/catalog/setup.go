@@ -42,7 +42,10 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 		}
 	}
 
-	out.NoOutbox = spec.Way == mapping.WayOutbox && m.lacksOutbox(ctx, spec.Source)
+	if outbox := m.servers.Outboxes[spec.Source]; spec.Way == mapping.WayOutbox {
+		out.NoOutbox = outbox == nil
+		out.NoOutboxTable = outbox != nil && outbox.LacksTable(ctx)
+	}
 
 	key := rule.Key(slices.Repeat([]string{"0"}, len(rule.KeyColumns())))
 	id, err := target.Identity(ctx)
@@ -81,12 +84,6 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 		return out, nil
 	}
 	return out, edgeError(measure(ctx, rule, source, target, out))
-}
-
-// lacksOutbox reports whether a source has no outbox account, or no outbox table that this account may read.
-func (m Mappings) lacksOutbox(ctx context.Context, source string) bool {
-	outbox := m.servers.Outboxes[source]
-	return outbox == nil || outbox.LacksTable(ctx)
 }
 
 // relayObstacle returns why rows of the outbox table would not reach the cluster, or "".

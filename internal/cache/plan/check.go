@@ -129,6 +129,9 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 		if check.Setup.NoOutbox {
 			d.note("warning", "only direct events will work, because %s", mapping.NoOutbox(d.spec.Source))
 		}
+		if check.Setup.NoOutboxTable { // a migration of the application may still create it
+			d.note("warning", "the nodes cannot read a table quiesce_outbox; to create it, run: %s", mapping.OutboxCommand(d.spec.Source))
+		}
 	}
 	return nil
 }
