@@ -143,7 +143,7 @@ bench-outbox: ## measure the delay of events, inserts without a quorum, and a mi
 
 bench-capture: bench-follow # a released name, which help does not list
 
-bench-follow: ## compare cache sync with a bare follower of the binary log, and with no cache, in about seventeen minutes; the last line is JSON
+bench-follow: ## compare cache sync with a bare follower of the binary log, and with no cache, in about half an hour; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-follow ./follow && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-follow $(BENCH)
 
 bench-cost: ## measure what cache sync costs MySQL, beside no cache and a bare follower, in about ten minutes; the last line is JSON

@@ -7,6 +7,8 @@
 //
 // At both sizes of the table, one update of all rows compares an adopted cache with a written one, each on new nodes.
 //
+// The part tables counts the time and the round trips that grow with the number of cached tables.
+//
 // The bare follower is this program with the first argument bare. Every process is ended and every folder is removed at
 // the end, also after an interrupt. README.md beside the module describes the method.
 package main

@@ -48,6 +48,11 @@ func TestMeasure_ComparesAnAdoptedCacheWithAWrittenOne(t *testing.T) {
 	wantFigures(t, "-only adopted -rows 10000", adoptedGoals)
 }
 
+func TestMeasure_CountsTheRoundTripsOfSmallTables(t *testing.T) {
+	tier.Full(t)
+	wantFigures(t, "-only tables -tables 3 -distances 30", []figure.Goal{{Figure: "tables_3_30ms_apply_mysql"}, {Figure: "tables_3_30ms_flushall_redis"}})
+}
+
 // wantFigures runs the benchmark, and checks that it reports a figure for each goal.
 func wantFigures(t *testing.T, flags string, goals []figure.Goal) {
 	t.Helper()

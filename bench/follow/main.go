@@ -23,14 +23,17 @@ const (
 	partAdopted       = "adopted"
 	partAdoptedGrowth = "adopted-growth"
 	partRedisCluster  = "redis-cluster"
+	partTables        = "tables"
 
 	roundsMax = 20
 	rowsMax   = 10_000_000
 	rateMax   = 20_000
 	windowMax = 10 * time.Minute
+
+	distanceMsMax = 200
 )
 
-var parts = []string{partSteady, partBulk, partFill, partGrowth, partAdopted, partAdoptedGrowth, partRedisCluster}
+var parts = []string{partSteady, partBulk, partFill, partGrowth, partAdopted, partAdoptedGrowth, partRedisCluster, partTables}
 
 var roundGoals = []figure.Goal{
 	{Figure: "redis_cpu_ratio_bare", Limit: 2, AtMost: true},
@@ -68,6 +71,8 @@ type options struct {
 	window  time.Duration
 	folders string
 	against string
+
+	tableCounts, distancesMs []int
 }
 
 // writes returns the number of rows that the steady load updates.
@@ -84,7 +89,7 @@ func main() {
 }
 
 func parse(args []string, out io.Writer) (options, error) {
-	var o options
+	o := options{tableCounts: []int{3, 30, 300}, distancesMs: []int{0, 30}}
 	flags := o.Flags("follow", parts, "CPU profiles of leader, follower and client", out)
 	flags.IntVar(&o.rounds, "rounds", 3, "rounds, each with a turn for no cache, the bare follower, the plain loader and Quiesce")
 	flags.IntVar(&o.rows, "rows", 300_000, "rows of the table")
@@ -93,6 +98,8 @@ func parse(args []string, out io.Writer) (options, error) {
 	flags.DurationVar(&o.window, "window", 10*time.Second, "length of the steady load")
 	flags.StringVar(&o.folders, "folders", "/dev/shm", "where the nodes keep their data; MySQL keeps its own in TMPDIR")
 	flags.StringVar(&o.against, "against", "", "the path of another build of the node, which also gets a turn on the Redis Cluster")
+	flags.Func("tables", "the numbers of small tables in the part tables (default 3,30,300)", numbersFlag(&o.tableCounts, 1, fsm.MappingsMax))
+	flags.Func("distances", "the milliseconds that this part adds to each round trip (default 0,30)", numbersFlag(&o.distancesMs, 0, distanceMsMax))
 	if err := o.Parse(flags, args); err != nil {
 		return o, err
 	}

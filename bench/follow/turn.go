@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -50,6 +51,13 @@ func noProfile(string) (stop func()) { return func() {} }
 
 func (b *bench) all(t harness.T) {
 	b.node = b.Node(t, true)
+	if b.Has(partTables) {
+		b.measureTables(t)
+	}
+	if slices.Equal(b.Only, []string{partTables}) {
+		return
+	}
+
 	b.Say("starting MySQL and Redis, and inserting %d rows", b.rows)
 	b.servers = stores.Start(t)
 	if err := errors.Join(b.describe(t), orders.Create(t.Context(), b.servers, b.rows)); err != nil {
@@ -175,7 +183,10 @@ func (b *bench) startCluster(t harness.T) cluster {
 }
 
 func (b *bench) startNodes(t harness.T, o harness.Options) cluster {
-	o.MySQL, o.Binlog = b.servers.MySQLDSN, b.servers.MySQLDSN
+	if o.MySQL == "" {
+		o.MySQL = b.servers.MySQLDSN
+	}
+	o.Binlog = o.MySQL
 	q := system.StartQuiesce(system.Placed{T: t, Parent: b.folders}, o)
 	c, err := client.New(client.Config{Addrs: q.Addrs()})
 	if err != nil {
