@@ -25,6 +25,7 @@ const (
 	raftLib    = "github.com/hashicorp/raft"
 	hclog      = "github.com/hashicorp/go-hclog"
 	bbolt      = "go.etcd.io/bbolt"
+	semaphores = "golang.org/x/sync/semaphore"
 	errgroup   = "golang.org/x/sync/errgroup"
 	unix       = "golang.org/x/sys/unix"
 	huma       = "github.com/danielgtaylor/huma/"
@@ -79,7 +80,7 @@ var house = map[string]room{
 	"internal/replica":       {own: []string{"client/api", "internal/clusterkey", "fsm", "internal/leader", "internal/reach", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
 	"internal/cache/claim":   {own: []string{"internal/tempo", "internal/cache/shard", "fsm", "internal/cache/health", "internal/leader", "internal/mapping", "internal/mysql", "internal/rediscache"}},
 	"internal/reach":         {own: []string{"client/api", "fsm", "internal/pause"}},
-	"internal/mysql":         {own: []string{"internal/secret", "internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
+	"internal/mysql":         {own: []string{"internal/coalesce", "internal/secret", "internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
 	"internal/rediscache":    {own: []string{"internal/secret", "client/api", "internal/pause", "internal/address", "internal/mapping"}, outside: []string{goRedis}},
 
 	"internal/textfile":   {},
@@ -98,25 +99,26 @@ var house = map[string]room{
 	"internal/solo":           {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
 	"httpapi":                 {own: []string{"internal/secret", "internal/cache/orphan", "internal/cache/removal", "client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/cache/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":                  {own: []string{"internal/incident", "internal/cache/shard", "internal/text", "internal/cache/health", "internal/pause", "internal/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
-	"reconcile":               {own: []string{"internal/incident", "internal/cache/observe", "internal/cache/orphan", "internal/cache/shard", "internal/text", "internal/cache/health", "internal/cache/compare", "internal/pause", "internal/leader", "internal/cache/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
+	"reconcile":               {own: []string{"internal/coalesce", "internal/incident", "internal/cache/observe", "internal/cache/orphan", "internal/cache/shard", "internal/text", "internal/cache/health", "internal/cache/compare", "internal/pause", "internal/leader", "internal/cache/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":         {},
 	"reconcile/schedule":      {outside: []string{robfigCron}},
 	"internal/reaper":         {own: []string{"internal/mapping/forms", "internal/leader", "fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"outbox/failover":         {own: []string{"internal/incident", "internal/binlog", "internal/cache/observe", "client/api", "internal/leader", "internal/address", "internal/cache/health", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"internal/alert":          {own: []string{"internal/cache/health", "internal/explain", "internal/pause", "client/api", "fsm"}, outside: []string{errgroup}},
-	"internal/cache/catalog":  {own: []string{"internal/cache/observe", "internal/cache/orphan", "internal/tempo", "internal/cache/shard", "internal/cache/claim", "internal/cache/health", "internal/leader", "internal/cache/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/text"}},
+	"internal/cache/catalog":  {own: []string{"internal/pause", "internal/coalesce", "internal/cache/observe", "internal/cache/orphan", "internal/tempo", "internal/cache/shard", "internal/cache/claim", "internal/cache/health", "internal/leader", "internal/cache/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/text"}, outside: []string{semaphores}},
 	"internal/cache/health":   {own: []string{"internal/explain", "internal/cache/observe", "internal/cache/orphan", "internal/secret", "internal/tempo", "internal/mapping/forms", "internal/pause", "internal/leader", "internal/cache/spot", "client/api", "fsm", "internal/mapping", "internal/text"}},
-	"internal/binlog":         {own: []string{"internal/secret", "internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{"github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
+	"internal/binlog":         {own: []string{"internal/coalesce", "internal/secret", "internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{errgroup, "github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
 	"internal/cache/plan":     {own: []string{"internal/cache/orphan", "internal/secret", "internal/mapping/forms", "internal/cache/adopt", "internal/cache/health", "client/api", "fsm", "internal/cache/catalog", "internal/mapping", "internal/text"}},
 	"internal/agent":          {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
 	"internal/incident":       {own: []string{"client/api", "fsm", "internal/address", "internal/mysql", "internal/rediscache", "internal/text"}},
+	"internal/coalesce":       {outside: []string{errgroup}},
 	"internal/tempo":          {},
 	"internal/pause":          {},
 	"internal/cache/orphan":   {own: []string{"internal/mapping", "internal/mapping/forms", "internal/secret", "internal/text"}},
 	"internal/cache/spot":     {own: []string{"fsm"}},
 	"internal/cache/observe":  {silent: true, own: []string{"fsm"}},
 	"internal/cache/overflow": {own: []string{"internal/cache/observe", "internal/leader", "fsm"}},
-	"outbox/capture":          {own: []string{"internal/incident", "internal/cache/observe", "internal/cache/shard", "internal/leader", "internal/pause", "internal/cache/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
+	"outbox/capture":          {own: []string{"internal/coalesce", "internal/incident", "internal/cache/observe", "internal/cache/shard", "internal/leader", "internal/pause", "internal/cache/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
 	"outbox/relay":            {own: []string{"internal/cache/observe", "internal/incident", "internal/mapping", "internal/leader", "internal/cache/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
 	"client":                  {own: []string{"client/internal/statement", "client/pacing", "client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":        {},
@@ -150,7 +152,7 @@ var house = map[string]room{
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/node/devcluster": {own: []string{"internal/pause", "client", "internal/node/config", "internal/node"}},
 	"cmd/quiesce/guard":        {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":              {own: []string{"internal/cache/orphan", "internal/cache/removal", "internal/cache/adopt", "internal/cache/survey", "internal/zone", "internal/appfile", "internal/agent", "internal/address", "internal/pause", "internal/cache/plan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, yamlLib, unix}}, // quiesce reconciliation once
+	"cmd/quiesce":              {own: []string{"internal/cache/orphan", "internal/cache/removal", "internal/cache/adopt", "internal/cache/survey", "internal/zone", "internal/appfile", "internal/agent", "internal/address", "internal/pause", "internal/cache/plan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, semaphores, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":             {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/harness":     {own: []string{"internal/tempo", "cluster_test/pool", "cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":       {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},

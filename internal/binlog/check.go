@@ -51,6 +51,30 @@ func Reason(err error) string {
 // Check returns what prevents or hampers the capture of a mapping, each with its remedy. With the zero Spec, it checks only
 // the server and the account. On MySQL without GTIDs it commits a row of the marker table.
 func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
+	server, err := s.checks.Do(ctx, "", func(ctx context.Context) (serverCheck, error) { return s.checkServer(ctx), nil })
+	out := slices.Clone(server.findings)
+	if out.failed(err) {
+		return out
+	}
+
+	if v := server.settings; v != nil {
+		v.checkFormat(&out, spec)
+		if spec.Table != "" {
+			out.failed(s.checkTables(ctx, v, server.head, &out, spec))
+		}
+	}
+	s.checkPassed.Store(!slices.ContainsFunc(out, func(f mysql.Finding) bool { return f.Level == mysql.LevelError }))
+	return out
+}
+
+// serverCheck is the part of a check that is the same for all mappings.
+type serverCheck struct {
+	findings findings
+	settings settings // nil if it is of no use to check any table
+	head     Head
+}
+
+func (s *Server) checkServer(ctx context.Context) serverCheck {
 	// Open sessions do not notice a change of rights. Those that are in use are replaced only after a check that has failed,
 	// because every statement then needs a new connection for a moment, and a file has hundreds of caches to check.
 	if s.checkPassed.Load() {
@@ -60,12 +84,6 @@ func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 	}
 	s.rds.Store(nil) // a remedy counts at once
 
-	found := s.check(ctx, spec)
-	s.checkPassed.Store(!slices.ContainsFunc(found, func(f mysql.Finding) bool { return f.Level == mysql.LevelError }))
-	return found
-}
-
-func (s *Server) check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 	var out findings
 	v, err := s.settings(ctx)
 	if errors.Is(err, mysql.ErrDenied) {
@@ -77,17 +95,17 @@ func (s *Server) check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 		}
 		out.add(mysql.LevelError, "source", "the server refuses the binlog account: %s. If it does not exist, create it: %s",
 			cause, strings.Join(statements, "; "))
-		return out
+		return serverCheck{findings: out}
 	}
 	if out.failed(err) {
-		return out
+		return serverCheck{findings: out}
 	}
 
 	for _, fault := range v.faults() {
 		out.failed(fault)
 	}
 	if v["log_bin"] != "ON" {
-		return out
+		return serverCheck{findings: out}
 	}
 
 	h, err := s.head(ctx, v)
@@ -100,10 +118,7 @@ func (s *Server) check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 	if v.kind() == kindFile {
 		out.failed(s.checkMarker(ctx))
 	}
-	if v.checkFormat(&out, spec); spec.Table != "" {
-		out.failed(s.checkTables(ctx, v, h, &out, spec))
-	}
-	return out
+	return serverCheck{findings: out, settings: v, head: h}
 }
 
 // tryStream connects as a reader of its own, because the server would end another one with the same id.

@@ -22,7 +22,7 @@ func (d Dependencies) Equal(other Dependencies) bool {
 
 // replan finds the tables that matter from the present offset on. It describes those whose shapes are not given.
 func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
-	known, err := s.withShards(ctx, known)
+	known, err := s.withMappedTables(ctx, known)
 	if err != nil {
 		return err
 	}
@@ -76,6 +76,47 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 	s.planImages()
 	s.renewSnapshots(ctx)
 	return nil
+}
+
+// withMappedTables returns some shapes, and those of the other tables that a plan will ask for. The plan would describe them one by
+// one, and a new leader would deliver nothing meanwhile.
+func (s *Stream) withMappedTables(ctx context.Context, known map[tableName]*shape) (map[tableName]*shape, error) {
+	all := map[tableName]*shape{}
+	maps.Copy(all, known)
+
+	// Each round describes the tables from which changes can cascade into those of the round before.
+	for wanted := s.mappedTables(); len(wanted) > 0; {
+		missing := slices.DeleteFunc(wanted, func(name tableName) bool { return all[name] != nil })
+		slices.SortFunc(missing, tableName.compare)
+		described, err := s.server.describeWithIndexes(ctx, s.head.settings, slices.Compact(missing))
+		if err != nil {
+			return nil, err
+		}
+
+		wanted = nil
+		for name, t := range described {
+			all[name] = t
+			for _, k := range t.parents {
+				wanted = append(wanted, k.parent)
+			}
+		}
+	}
+	return all, nil
+}
+
+// mappedTables returns the tables that the mappings name, and their shards.
+func (s *Stream) mappedTables() (names []tableName) {
+	for name, rule := range s.request.Mappings {
+		spec := rule.Spec()
+		if spec.Sharded {
+			names = slices.AppendSeq(names, maps.Keys(s.shards[name]))
+			continue
+		}
+		for _, table := range spec.Tables() {
+			names = append(names, s.server.resolve(s.head.settings, mapping.TableName{Database: spec.Database, Table: table}))
+		}
+	}
+	return names
 }
 
 func (p *plan) dependencies(h Head) map[string]Dependencies {
@@ -180,21 +221,23 @@ func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error
 		return err
 	}
 
-	known := s.shapes()
+	var changed []tableName
 	for _, t := range s.tables {
-		own := slices.Contains(altered, t)
 		// Renaming a parent or its columns also changes the foreign keys of its children. With the old names, cascades would be missed.
 		renamesParent := (!e.understood || len(e.removed) > 0) && slices.ContainsFunc(altered, t.refersTo)
-		if !own && !renamesParent {
-			continue
+		if slices.Contains(altered, t) || renamesParent {
+			changed = append(changed, t.name)
 		}
+	}
+	described, err := s.server.describeWithIndexes(ctx, s.head.settings, changed)
+	if err != nil {
+		return err
+	}
 
-		next, err := s.server.describe(ctx, s.head.settings, t.name)
-		if err != nil {
-			return err
-		}
-		next.succeed(t.shape, &s.current)
-		known[t.name] = next
+	known := s.shapes()
+	for name, next := range described {
+		next.succeed(s.tables[name].shape, &s.current)
+		known[name] = next
 	}
 
 	for _, t := range altered {

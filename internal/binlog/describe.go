@@ -2,43 +2,75 @@ package binlog
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/quiescehq/quiesce/internal/coalesce"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
-// describedAtOnce limits the tables that one query of information_schema may match.
-const describedAtOnce = 50
+const (
+	describedAtOnce = 50 // tables that one query of information_schema may match
+	queriesAtOnce   = 4  // which leaves half of the account's connections to barriers
+)
 
 // describe returns the present shape of a table.
 func (s *Server) describe(ctx context.Context, v settings, name tableName) (*shape, error) {
-	shapes, err := s.describeAll(ctx, v, []tableName{name})
+	shapes, err := s.describeWithIndexes(ctx, v, []tableName{name})
+	return shapes[name], err
+}
+
+// describeWithIndexes returns the present shapes of some tables.
+func (s *Server) describeWithIndexes(ctx context.Context, v settings, names []tableName) (map[tableName]*shape, error) {
+	shapes, err := s.describeAll(ctx, v, names)
 	if err != nil {
 		return nil, err
 	}
-	return shapes[name], s.findIndexes(ctx, name, shapes[name].parents)
+
+	lookups, ctx := errgroup.WithContext(ctx)
+	lookups.SetLimit(coalesce.BatchMax) // the account combines them
+	for name, t := range shapes {
+		lookups.Go(func() error { return s.findIndexes(ctx, name, t.parents) })
+	}
+	return shapes, lookups.Wait()
 }
 
 // describeAll returns the present shapes of some tables, without the indexes of their foreign keys.
 func (s *Server) describeAll(ctx context.Context, v settings, names []tableName) (map[tableName]*shape, error) {
 	shapes := map[tableName]*shape{}
-	for groups := groupsOf(names); len(groups) > 0; groups = groups[1:] {
-		d := description{server: s, settings: v, names: groups[0], shapes: shapes}
-		if err := d.read(ctx); err != nil {
+	for groups := groupsOf(names); len(groups) > 0; {
+		descriptions, err := s.describeGroups(ctx, v, groups)
+		if err != nil {
 			return nil, err
 		}
 
-		// For several names MariaDB lists the directory, which lacks a table for a moment during ALTER TABLE.
-		for _, name := range d.names {
-			if len(d.names) > 1 && (d.truncated || len(shapes[name].columns) == 0) {
-				groups = append(groups, []tableName{name})
+		groups = nil
+		for _, d := range descriptions {
+			maps.Copy(shapes, d.shapes)
+			for _, name := range d.names {
+				if len(d.names) > 1 && d.overlooked[name] {
+					groups = append(groups, []tableName{name})
+				}
 			}
 		}
 	}
 	return shapes, nil
+}
+
+func (s *Server) describeGroups(ctx context.Context, v settings, groups [][]tableName) (all []*description, err error) {
+	queries, ctx := errgroup.WithContext(ctx)
+	queries.SetLimit(queriesAtOnce)
+	for _, names := range groups {
+		d := &description{server: s, settings: v, names: names, shapes: map[tableName]*shape{}, overlooked: map[tableName]bool{}}
+		all = append(all, d)
+		queries.Go(func() error { return d.read(ctx) })
+	}
+	return all, queries.Wait()
 }
 
 // groupsOf divides names among queries. A query matches each combination of its databases and tables.
@@ -59,11 +91,14 @@ func groupsOf(names []tableName) (groups [][]tableName) {
 
 // description reads the shapes of one group of tables.
 type description struct {
-	server    *Server
-	settings  settings
-	names     []tableName
-	shapes    map[tableName]*shape // receives the results
-	truncated bool                 // a response had too many rows
+	server   *Server
+	settings settings
+	names    []tableName
+	shapes   map[tableName]*shape // receives the results
+
+	// overlooked has the tables that a response may have lacked. It had too many rows, or MariaDB has listed the directory for it,
+	// which lacks a table for a moment during ALTER TABLE.
+	overlooked map[tableName]bool
 }
 
 func (d *description) read(ctx context.Context) error {
@@ -85,7 +120,9 @@ func (d *description) read(ctx context.Context) error {
 type schemaQuery struct {
 	columns, view string
 	database      string // the view's column with the name of the database
-	rest          string // further conditions, and the order
+	rest          string // the order
+
+	hasRowsFor func(*shape) bool // reports whether a table that exists must be in the response; nil means all tables
 }
 
 // each calls take with the rows that a query has for the tables of the group.
@@ -99,15 +136,28 @@ func (d *description) each(ctx context.Context, q schemaQuery, take func(t *shap
 	statement := "SELECT " + q.columns + ", " + q.database + " AS in_database, TABLE_NAME AS in_table FROM information_schema." + q.view +
 		" WHERE " + where + " " + q.rest
 
+	ask := d.server.account.Each
+	if len(d.names) == 1 {
+		ask = d.server.account.DescribeTable
+	}
+
 	rows := 0
-	err := d.server.account.Each(ctx, statement, args, func(cell map[string]string) {
+	seen := map[tableName]bool{}
+	err := ask(ctx, statement, args, func(cell map[string]string) {
 		rows++
 		name := d.settings.name(cell["in_database"], cell["in_table"])
 		if slices.Contains(d.names, name) {
+			seen[name] = true
 			take(d.shapes[name], cell)
 		}
 	})
-	d.truncated = d.truncated || rows >= mysql.EachRowsMax
+
+	for name, t := range d.shapes {
+		isExpected := q.hasRowsFor == nil || q.hasRowsFor(t)
+		if (isExpected && !seen[name]) || rows >= mysql.EachRowsMax {
+			d.overlooked[name] = true
+		}
+	}
 	return err
 }
 
@@ -129,9 +179,12 @@ func (d *description) readColumns(ctx context.Context) error {
 }
 
 func (d *description) readVersioning(ctx context.Context) error {
-	q := schemaQuery{view: "TABLES", database: "TABLE_SCHEMA", columns: "1", rest: "AND TABLE_TYPE = 'SYSTEM VERSIONED'"}
+	q := schemaQuery{view: "TABLES", database: "TABLE_SCHEMA", columns: "TABLE_TYPE AS type"}
 
-	return d.each(ctx, q, func(t *shape, _ map[string]string) {
+	return d.each(ctx, q, func(t *shape, cell map[string]string) {
+		if cell["type"] != "SYSTEM VERSIONED" {
+			return
+		}
 		t.versioned = true
 		t.rowEnd = len(t.columns) + 1 // unless they are declared, the hidden columns row_start and row_end follow all others
 		for _, c := range t.columns {
@@ -149,11 +202,18 @@ func (d *description) readForeignKeys(ctx context.Context) error {
 		name  string
 	}
 	keys := map[constraint]*foreignKey{}
+	hasKeys := map[*shape]bool{}
 
-	columns := schemaQuery{view: "KEY_COLUMN_USAGE", database: "TABLE_SCHEMA", rest: "AND REFERENCED_TABLE_NAME IS NOT NULL ORDER BY ORDINAL_POSITION",
+	// The rows of the other keys are read too, because they show that a table was not overlooked.
+	columns := schemaQuery{view: "KEY_COLUMN_USAGE", database: "TABLE_SCHEMA", rest: "ORDER BY place",
 		columns: "CONSTRAINT_NAME AS name, COLUMN_NAME AS own, REFERENCED_TABLE_SCHEMA AS db, REFERENCED_TABLE_NAME AS parent, " +
-			"REFERENCED_COLUMN_NAME AS referenced"}
+			"REFERENCED_COLUMN_NAME AS referenced, ORDINAL_POSITION AS place"}
 	err := d.each(ctx, columns, func(t *shape, cell map[string]string) {
+		if cell["parent"] == "" {
+			return
+		}
+		hasKeys[t] = true
+
 		k := keys[constraint{t, cell["name"]}]
 		if k == nil {
 			k = &foreignKey{parent: d.settings.name(cell["db"], cell["parent"]), onDelete: ruleCascade, onUpdate: ruleCascade}
@@ -166,7 +226,7 @@ func (d *description) readForeignKeys(ctx context.Context) error {
 		return err
 	}
 
-	rules := schemaQuery{view: "REFERENTIAL_CONSTRAINTS", database: "CONSTRAINT_SCHEMA",
+	rules := schemaQuery{view: "REFERENTIAL_CONSTRAINTS", database: "CONSTRAINT_SCHEMA", hasRowsFor: func(t *shape) bool { return hasKeys[t] },
 		columns: "CONSTRAINT_NAME AS name, UPDATE_RULE AS upd, DELETE_RULE AS del"}
 	err = d.each(ctx, rules, func(t *shape, cell map[string]string) {
 		if k := keys[constraint{t, cell["name"]}]; k != nil {

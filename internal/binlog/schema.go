@@ -14,6 +14,10 @@ import (
 // tableName names a table. If the server ignores the case of names, it is in lower case.
 type tableName struct{ database, table string }
 
+func (a tableName) compare(b tableName) int {
+	return cmp.Or(cmp.Compare(a.database, b.database), cmp.Compare(a.table, b.table))
+}
+
 func (v settings) name(database, table string) tableName {
 	if v["lower_case_table_names"] != "0" {
 		return tableName{strings.ToLower(database), strings.ToLower(table)}
@@ -172,9 +176,7 @@ type plan struct {
 
 // sorted returns the tables in the order of their names.
 func (p *plan) sorted() []*watched {
-	return slices.SortedFunc(maps.Values(p.tables), func(a, b *watched) int {
-		return cmp.Or(cmp.Compare(a.name.database, b.name.database), cmp.Compare(a.name.table, b.name.table))
-	})
+	return slices.SortedFunc(maps.Values(p.tables), func(a, b *watched) int { return a.name.compare(b.name) })
 }
 
 func (p *plan) table(ctx context.Context, name tableName) (*watched, error) {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/coalesce"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -48,6 +49,7 @@ type Server struct {
 	rds         atomic.Pointer[rdsReading] // nil: not read yet
 	shown       atomic.Pointer[settings]   // as the server has last listed them
 	checkPassed atomic.Bool                // the last Check found no error
+	checks      coalesce.Group[serverCheck]
 
 	shownAt        atomic.Pointer[time.Time] // when the server has last listed its settings
 	awaitStatement atomic.Value              // the result of [settings.awaitStatement] for the latest settings

@@ -2,7 +2,6 @@ package binlog
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
@@ -133,31 +132,6 @@ func (s *Stream) reshapeShard(m followed, t *watched, e effect, next *shape, cau
 		delete(s.shards[m.name], t.name)
 	}
 	s.found.shards = append(s.found.shards, change)
-}
-
-// withShards returns some shapes, and those of all other shards. Describing them one by one would delay a new leader by seconds.
-func (s *Stream) withShards(ctx context.Context, known map[tableName]*shape) (map[tableName]*shape, error) {
-	missing := map[tableName]bool{}
-	for _, shards := range s.shards {
-		for name := range shards {
-			if known[name] == nil {
-				missing[name] = true
-			}
-		}
-	}
-
-	all, err := s.server.describeAll(ctx, s.head.settings, slices.Collect(maps.Keys(missing)))
-	if err != nil {
-		return nil, err
-	}
-	for name, t := range all {
-		if err := s.server.findIndexes(ctx, name, t.parents); err != nil {
-			return nil, err
-		}
-	}
-
-	maps.Copy(all, known)
-	return all, nil
 }
 
 // addShards watches the tables of a sharded mapping.

@@ -97,18 +97,20 @@ func (s *Source) Inspect(ctx context.Context, spec mapping.Spec) (*Inspection, e
 		found.addFaults(err)
 		return found, nil
 	}
-	var err error
-	if found.Server, err = s.Identity(ctx); err != nil {
+	server, err := s.batches.servers.Do(ctx, s.database, s.inspectServer)
+	if err != nil {
 		return nil, err
 	}
+	found.Server, found.PartialRevokes = server.Server, server.PartialRevokes
 	if found.Columns, err = s.ColumnsOf(ctx, spec); err != nil {
 		return nil, err
 	}
-	for _, look := range []func(context.Context, mapping.Spec, *Inspection) error{s.inspectTable, s.inspectIndexes, s.inspectColumns, s.inspectForeignKeys, s.inspectServer} {
+	for _, look := range []func(context.Context, mapping.Spec, *Inspection) error{s.inspectTable, s.inspectIndexes, s.inspectColumns, s.inspectForeignKeys} {
 		if err := look(ctx, spec, found); err != nil {
 			return nil, err
 		}
 	}
+	found.Findings = append(found.Findings, server.Findings...)
 	m, err := mapping.Compile(spec, 0, found.Columns)
 	if invalid, ok := err.(*mapping.InvalidError); ok {
 		found.addFaults(invalid)
@@ -191,7 +193,7 @@ func (s *Source) inspectTable(ctx context.Context, spec mapping.Spec, found *Ins
 			}
 		}
 	}
-	return s.each(ctx, "SELECT TABLE_TYPE AS type, IFNULL(ENGINE, '') AS engine FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?", []any{s.database, spec.Table}, func(cell map[string]string) {
+	return s.describeTable(ctx, "SELECT TABLE_TYPE AS type, IFNULL(ENGINE, '') AS engine FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?", []any{s.database, spec.Table}, func(cell map[string]string) {
 		switch {
 		case cell["type"] != "BASE TABLE":
 			found.add(LevelError, "table", "%q is no table but a %s", spec.Table, strings.ToLower(cell["type"]))
@@ -233,7 +235,7 @@ func (s *Source) identifies(ctx context.Context, spec mapping.Spec, keys []strin
 		return true, nil
 	}
 	within := map[string]bool{}
-	err := s.each(ctx, "SELECT INDEX_NAME AS name, COLUMN_NAME AS part FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND NON_UNIQUE = 0", []any{s.database, spec.Table},
+	err := s.describeTable(ctx, "SELECT INDEX_NAME AS name, COLUMN_NAME AS part FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND NON_UNIQUE = 0", []any{s.database, spec.Table},
 		func(cell map[string]string) {
 			fits, seen := within[cell["name"]]
 			within[cell["name"]] = (fits || !seen) && slices.Contains(keys, cell["part"])
@@ -263,7 +265,7 @@ func (s *Source) inspectColumns(ctx context.Context, spec mapping.Spec, found *I
 			found.add(LevelNote, field, "%q is rendered as a string: if it is meant to be JSON, it lacks the check json_valid(%s)", c.Name, c.Name)
 		}
 	}
-	return s.each(ctx, "SELECT COLUMN_NAME AS name, EXTRA AS extra FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND EXTRA LIKE '%GENERATED%' AND EXTRA NOT LIKE '%DEFAULT_GENERATED%'", []any{s.database, spec.Table},
+	return s.describeTable(ctx, "SELECT COLUMN_NAME AS name, EXTRA AS extra FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND EXTRA LIKE '%GENERATED%' AND EXTRA NOT LIKE '%DEFAULT_GENERATED%'", []any{s.database, spec.Table},
 		func(cell map[string]string) {
 			if i, used := byName[cell["name"]]; used {
 				found.add(LevelNote, fmt.Sprintf("columns[%d]", i), "%q is a generated column: it changes with what it is made of", cell["name"])
@@ -292,7 +294,17 @@ func (s *Source) inspectForeignKeys(ctx context.Context, spec mapping.Spec, foun
 var readPrivileges = []string{"SELECT", "USAGE", "SHOW VIEW", "PROCESS", "SHOW DATABASES", "REPLICATION CLIENT", "BINLOG MONITOR", "SLAVE MONITOR",
 	"REFERENCES", "REPLICATION SLAVE"}
 
-func (s *Source) inspectServer(ctx context.Context, _ mapping.Spec, found *Inspection) error {
+// inspectServer returns the part of an inspection that is the same for all tables.
+func (s *Source) inspectServer(ctx context.Context) (*Inspection, error) {
+	identity, err := s.Identity(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found := &Inspection{Server: identity}
+	return found, s.inspectAccount(ctx, found)
+}
+
+func (s *Source) inspectAccount(ctx context.Context, found *Inspection) error {
 	if found.Server.ReadOnly && !s.anyServer {
 		found.add(LevelError, "source", "the server is read-only: a source is the primary")
 	}

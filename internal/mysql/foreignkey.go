@@ -79,8 +79,8 @@ type Reference struct {
 // References returns the foreign keys of a table, whatever their rules.
 func (s *Source) References(ctx context.Context, table string) (all []Reference, err error) {
 	last := ""
-	err = s.each(ctx, `SELECT CONSTRAINT_NAME AS name, COLUMN_NAME AS part, REFERENCED_TABLE_NAME AS parent, REFERENCED_COLUMN_NAME AS referenced FROM information_schema.KEY_COLUMN_USAGE
-		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND REFERENCED_TABLE_SCHEMA = TABLE_SCHEMA ORDER BY CONSTRAINT_NAME`, []any{s.database, table}, func(cell map[string]string) {
+	err = s.describeTable(ctx, `SELECT CONSTRAINT_NAME AS name, COLUMN_NAME AS part, REFERENCED_TABLE_NAME AS parent, REFERENCED_COLUMN_NAME AS referenced FROM information_schema.KEY_COLUMN_USAGE
+		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND REFERENCED_TABLE_SCHEMA = TABLE_SCHEMA ORDER BY name`, []any{s.database, table}, func(cell map[string]string) {
 		if cell["name"] != last {
 			last, all = cell["name"], append(all, Reference{Parent: cell["parent"], On: map[string]string{}})
 		}

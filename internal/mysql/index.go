@@ -40,9 +40,9 @@ func (s *Source) indexes(ctx context.Context, table string) ([]index, error) {
 }
 
 func (s *Source) indexesIn(ctx context.Context, database, table string) (all []index, err error) {
-	err = s.each(ctx, `SELECT INDEX_NAME AS name, COLUMN_NAME AS part, NON_UNIQUE AS repeats, NULLABLE AS nullable, SUB_PART AS prefix, `+"`COLLATION`"+` AS direction,
-		INDEX_TYPE <> 'BTREE' /*!80000 OR IS_VISIBLE = 'NO' */ /*M!100600 OR IGNORED = 'YES' */ AS hidden
-		FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY SEQ_IN_INDEX`, []any{database, table}, func(cell map[string]string) {
+	err = s.describeTable(ctx, `SELECT INDEX_NAME AS name, COLUMN_NAME AS part, NON_UNIQUE AS repeats, NULLABLE AS nullable, SUB_PART AS prefix, `+"`COLLATION`"+` AS direction,
+		INDEX_TYPE <> 'BTREE' /*!80000 OR IS_VISIBLE = 'NO' */ /*M!100600 OR IGNORED = 'YES' */ AS hidden, SEQ_IN_INDEX AS place
+		FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY place`, []any{database, table}, func(cell map[string]string) {
 		at := slices.IndexFunc(all, func(x index) bool { return x.name == cell["name"] })
 		if at < 0 {
 			at, all = len(all), append(all, index{name: cell["name"], unique: cell["repeats"] == "0", hidden: cell["hidden"] == "1"})

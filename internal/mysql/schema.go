@@ -14,8 +14,9 @@ import (
 func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, error) {
 	var columns []mapping.Column
 	var marked []string
-	err := s.each(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, IS_NULLABLE AS nullable, COLLATION_NAME AS collation, COLUMN_KEY AS role FROM information_schema.COLUMNS
-		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY ORDINAL_POSITION`, []any{s.database, table}, func(cell map[string]string) {
+	err := s.describeTable(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, IS_NULLABLE AS nullable, COLLATION_NAME AS collation, COLUMN_KEY AS role,
+		ORDINAL_POSITION AS place FROM information_schema.COLUMNS
+		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY place`, []any{s.database, table}, func(cell map[string]string) {
 		c := mapping.NewColumn(cell["name"], cell["type"], cell["nullable"] == "YES")
 		c.Collation = cell["collation"]
 		if columns = append(columns, c); cell["role"] == "PRI" {
@@ -48,6 +49,11 @@ func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, e
 
 // Tables returns the names of the tables that the account may see, in order.
 func (s *Source) Tables(ctx context.Context) (names []string, err error) {
+	names, err = s.batches.tables.Do(ctx, s.database, s.listTables)
+	return slices.Clone(names), err
+}
+
+func (s *Source) listTables(ctx context.Context) (names []string, err error) {
 	err = s.each(ctx, "SELECT TABLE_NAME AS name FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? ORDER BY 1", []any{s.database},
 		func(cell map[string]string) { names = append(names, cell["name"]) })
 	if err == nil && len(names) == 0 && s.pool.isOwn { // the account may not be able to use the database at all
@@ -68,7 +74,7 @@ func (s *Source) InnoDBTables(ctx context.Context) (names []mapping.TableName, e
 
 // IsView reports whether a name of [Source.Tables] is that of a view.
 func (s *Source) IsView(ctx context.Context, table string) (view bool, err error) {
-	err = s.each(ctx, "SELECT TABLE_TYPE AS type FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?",
+	err = s.describeTable(ctx, "SELECT TABLE_TYPE AS type FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?",
 		[]any{s.database, table}, func(cell map[string]string) { view = cell["type"] == "VIEW" })
 	return view, err
 }
@@ -92,13 +98,13 @@ func (s *Source) jsonColumns(ctx context.Context, table string, columns []mappin
 		return nil, nil
 	}
 	constrained := false // false for MySQL, and for a MariaDB without named constraints
-	err := s.each(ctx, `SELECT 1 FROM information_schema.COLUMNS
+	err := s.describeTable(ctx, `SELECT 1 FROM information_schema.COLUMNS
 		WHERE TABLE_SCHEMA = 'information_schema' AND TABLE_NAME = 'CHECK_CONSTRAINTS' AND COLUMN_NAME = 'TABLE_NAME'`, nil, func(map[string]string) { constrained = true })
 	if err != nil || !constrained {
 		return nil, err
 	}
 	json := make(map[string]bool)
-	return json, s.each(ctx, `SELECT c.COLUMN_NAME AS name FROM information_schema.COLUMNS c JOIN information_schema.CHECK_CONSTRAINTS k
+	return json, s.describeTable(ctx, `SELECT c.COLUMN_NAME AS name FROM information_schema.COLUMNS c JOIN information_schema.CHECK_CONSTRAINTS k
 		ON k.CONSTRAINT_SCHEMA = ? AND k.TABLE_NAME = ? AND k.CONSTRAINT_NAME = c.COLUMN_NAME
 		WHERE c.TABLE_SCHEMA = ? AND c.TABLE_NAME = ? AND c.DATA_TYPE = 'longtext'
 		AND k.CHECK_CLAUSE = CONCAT('json_valid(', CHAR(96), REPLACE(c.COLUMN_NAME, CHAR(96), CONCAT(CHAR(96), CHAR(96))), CHAR(96), ')')`, []any{s.database, table, s.database, table},

@@ -60,6 +60,7 @@ type Source struct {
 	server       *server
 	known        *knownIndexes
 	locks        *lockedTables
+	batches      *batches
 
 	profile *atomic.Pointer[profile] // of the server that has answered last; nil before the first
 	isMySQL atomic.Bool              // see Account.NoteFlavour
@@ -111,7 +112,7 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 	})
 	return &Source{name: cfg.Name, database: database, address: session.Addr, queryTimeout: cfg.QueryTimeout,
 		readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, primary: cfg.Primary, pool: own, server: at,
-		known: &knownIndexes{}, locks: &lockedTables{}, profile: &atomic.Pointer[profile]{}}, nil
+		known: &knownIndexes{}, locks: &lockedTables{}, batches: newBatches(), profile: &atomic.Pointer[profile]{}}, nil
 }
 
 // isolation returns the level of the sessions. Those that only read have the level that a transaction of several reads needs, which
@@ -154,7 +155,7 @@ func (s *Source) In(database string) *Source {
 func (s *Source) withPool(p inDatabase) *Source {
 	return &Source{name: s.name, database: p.name, address: s.address, queryTimeout: s.queryTimeout,
 		readBytesMax: s.readBytesMax, anyServer: s.anyServer, primary: s.primary, impatient: s.impatient, pool: p, server: s.server,
-		known: s.known, locks: s.locks, profile: s.profile, monitor: s.monitor}
+		known: s.known, locks: s.locks, batches: s.batches, profile: s.profile, monitor: s.monitor}
 }
 
 // parseDSN sets everything in the driver that affects how values are printed.

@@ -19,6 +19,7 @@ type Scanner struct {
 	Target    Sweeper
 	Pattern   string // of SCAN MATCH
 	PerSecond uint64 // keys that the server may examine; 0 means no limit
+	Strides   bool   // a distant server examines more keys in each call while few of them match
 
 	Cursor uint64 // 0 before the first key, and after the last
 	Life   string // of the target, for which Cursor is valid; empty if that is not known
@@ -73,6 +74,7 @@ func (s *Scanner) open(ctx context.Context) error {
 	if s.Life != "" && s.Life != life {
 		s.Cursor = 0
 	}
+	sweep.stride.mayGrow = s.Strides
 	s.sweep = sweep
 	s.Life = life
 	s.Size = sweep.Size()

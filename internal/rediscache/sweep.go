@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -29,6 +30,7 @@ const cursorBits = 48
 //
 // A cursor is valid for one Life of the target: see [Sweep.Identity]. In another Life, keys are in another order.
 type Sweep struct {
+	stride   stride
 	target   *Target
 	layout   *layout
 	conns    []*redis.Conn // by the layout's nodes
@@ -132,11 +134,13 @@ func (s *Sweep) Scan(ctx context.Context, pattern string, cursor uint64) (Scanne
 		if err := ctx.Err(); err != nil {
 			return Scanned{}, err // the client only checks the context's deadline
 		}
+		began := time.Now()
 		keys, next, err := s.scan(ctx, at, pattern, own)
 		if err != nil {
 			return Scanned{}, s.fail(ctx, "scan", err)
 		}
 		out.Looked += s.estimate(at, own)
+		s.stride.note(time.Since(began), len(keys))
 		for _, key := range keys {
 			if strings.HasPrefix(key, prefix) {
 				out.Keys = append(out.Keys, key)
@@ -200,7 +204,7 @@ func (s *Sweep) unmoved(ctx context.Context) error {
 
 func (s *Sweep) scan(ctx context.Context, at int, pattern string, cursor uint64) ([]string, uint64, error) {
 	// The client's own Scan would treat the cursor as a signed number.
-	reply, err := s.conns[at].Do(ctx, "scan", strconv.FormatUint(cursor, 10), "match", pattern, "count", SweepKeysMax).Slice()
+	reply, err := s.conns[at].Do(ctx, "scan", strconv.FormatUint(cursor, 10), "match", pattern, "count", s.stride.keys()).Slice()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -230,7 +234,7 @@ func (s *Sweep) estimate(at int, cursor uint64) uint64 {
 	if cursor == 0 {
 		s.looked = 0
 	}
-	keys := min(SweepKeysMax, s.sizes[at]-min(s.looked, s.sizes[at]))
+	keys := min(s.stride.keys(), s.sizes[at]-min(s.looked, s.sizes[at]))
 	s.looked += keys
 	return keys
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/coalesce"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -126,10 +127,14 @@ func (s *session) checkTables(ctx context.Context, seen observation) error {
 
 	// The stream has described the former tables, so a new session must describe them again.
 	s.schema = binlog.Schema{}
-	for name := range needs {
-		s.task.Tables(ctx, name)
-	}
+	s.compareWithTables(ctx, slices.Collect(maps.Keys(needs)))
 	return errRestartSession
+}
+
+// compareWithTables has the records of some mappings follow their tables. After a failover these are all mappings, and no change is
+// delivered meanwhile, so their queries share round trips.
+func (s *session) compareWithTables(ctx context.Context, mappings []string) {
+	coalesce.ForEach(mappings, coalesce.BatchMax, func(name string) { s.task.Tables(ctx, name) })
 }
 
 func (s *session) othersChanged(mapping string) string {

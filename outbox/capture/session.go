@@ -322,9 +322,7 @@ func (s *session) processBatch(ctx context.Context) error {
 		s.stream.Stored(ctx, b)
 	}
 
-	for _, name := range b.Reshaped {
-		s.task.Tables(ctx, name)
-	}
+	s.compareWithTables(ctx, b.Reshaped)
 
 	s.last = binlog.Batch{Position: b.Position, Held: b.Held, Offset: b.Offset, Time: b.Time, Unfinished: b.Unfinished}
 	// Report progress last, or a barrier could pass while a change of this batch is neither in Redis nor an event.

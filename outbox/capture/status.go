@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/coalesce"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -40,8 +41,9 @@ type Status struct {
 type sourceState struct {
 	marked  chan struct{}
 	hurried chan struct{}
-	begun   atomic.Uint32 // number of requests for the head that have begun
-	drained atomic.Uint32 // the last of them up to whose answer the log was read and logged
+	begun   atomic.Uint32               // number of requests for the head that have begun
+	drained atomic.Uint32               // the last of them up to whose answer the log was read and logged
+	heads   coalesce.Group[binlog.Head] // for Filter, which a new leader calls for each mapping
 
 	mu      sync.Mutex
 	status  Status
@@ -165,7 +167,7 @@ func (t *Task) Filter(ctx context.Context, source string) (setting string) {
 		return setting
 	}
 
-	if head, err := t.Sources[source].Look(ctx); err == nil { // otherwise Fault says why
+	if head, err := p.heads.Do(ctx, "", t.Sources[source].Look); err == nil { // otherwise Fault says why
 		return head.Filter()
 	}
 	return setting

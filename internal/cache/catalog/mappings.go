@@ -10,6 +10,9 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 
@@ -43,6 +46,7 @@ type Mappings struct {
 	compiled   *mapping.Cache
 	tables     *TableChecks // nil: nobody checks whether a table has changed
 	surveys    *adopt.Surveyor
+	scans      map[string]*semaphore.Weighted // by target
 }
 
 // NewMappings returns the mappings of a log. tables may be nil.
@@ -50,7 +54,11 @@ func NewMappings(servers Servers, log leader.Store, compiled *mapping.Cache, tab
 	if servers.Shards == nil {
 		servers.Shards = &shard.Reader{Servers: servers.Sources, Log: log}
 	}
-	return Mappings{servers: servers, log: log, compiled: compiled, tables: tables, surveys: &adopt.Surveyor{}}
+	scans := map[string]*semaphore.Weighted{}
+	for target := range servers.Targets {
+		scans[target] = semaphore.NewWeighted(existingScansMax)
+	}
+	return Mappings{servers: servers, log: log, compiled: compiled, tables: tables, surveys: &adopt.Surveyor{}, scans: scans}
 }
 
 // Checked is what the replicated state stores about a mapping besides its name.
@@ -158,9 +166,15 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 }
 
 func (m Mappings) inspectTable(ctx context.Context, _ string, spec mapping.Spec) (*mysql.Inspection, error) {
+	// The two accounts have connections of their own, so their round trips can overlap.
+	var ofCapture mysql.Inspection
+	var capture sync.WaitGroup
+	capture.Go(func() { m.inspectCapture(ctx, spec, &ofCapture) })
 	found, err := m.servers.Sources[spec.Source].Inspect(ctx, spec)
+	capture.Wait()
+
 	if err == nil {
-		m.inspectCapture(ctx, spec, found)
+		found.Findings = append(found.Findings, ofCapture.Findings...)
 	}
 	return found, err
 }

@@ -16,9 +16,11 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/coalesce"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/tempo"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -29,6 +31,8 @@ const (
 	tablesCheckedAgain  = 5 * time.Second // while a mapping does not fit its table, which may be changed back
 	tablesCheckedWithin = 5 * time.Second
 	tableCheckedLately  = time.Second // invalid keys cause at most one check in this time
+
+	unsharedChecksMax = 4 // at once, which leaves half of an account's connections to other work
 )
 
 // checkedTable has the methods of a source that the checks use. [mysql.Source] implements it.
@@ -91,15 +95,16 @@ func (c *TableChecks) Run(ctx context.Context) error {
 	c.mu.Lock()
 	clear(c.seen)
 	c.mu.Unlock()
-	var whole time.Time // of the last round over all mappings
-	leader.Every(ctx, tablesListedEvery, c.nudged, func(ctx context.Context) {
-		if time.Since(whole) >= tempo.Of(tablesCheckedEvery) {
-			whole = time.Now()
-			c.Round(ctx)
-		} else {
-			c.round(ctx, c.urgent)
+
+	// The regular round has a goroutine of its own, because barriers wait for the urgent checks. At first all checks are urgent.
+	var regular sync.WaitGroup
+	defer regular.Wait()
+	regular.Go(func() {
+		if every := tempo.Of(tablesCheckedEvery); pause.For(ctx, every) == nil {
+			leader.Every(ctx, every, nil, c.Round)
 		}
 	})
+	leader.Every(ctx, tablesListedEvery, c.nudged, func(ctx context.Context) { c.round(ctx, c.urgent) })
 	return nil
 }
 
@@ -132,15 +137,33 @@ func (c *TableChecks) round(ctx context.Context, due func(fsm.Mapping) bool) {
 	c.mu.Unlock()
 	var sources sync.WaitGroup // one that does not answer must not hold up the others
 	for source := range c.sources {
-		sources.Go(func() {
-			for _, name := range slices.Sorted(maps.Keys(records)) {
-				if records[name].Source == source && due(records[name]) {
-					c.check(ctx, name, began)
-				}
+		var own []fsm.Mapping
+		for _, name := range slices.Sorted(maps.Keys(records)) {
+			if records[name].Source == source && due(records[name]) {
+				own = append(own, records[name])
 			}
-		})
+		}
+		sources.Go(func() { c.checkAll(ctx, source, own, began) })
 	}
 	sources.Wait()
+}
+
+// checkAll checks some mappings of one source.
+func (c *TableChecks) checkAll(ctx context.Context, source string, records []fsm.Mapping, began time.Time) {
+	// The usual check only describes tables, and concurrent descriptions share a statement. Any other check needs a connection to itself.
+	isFiltered := sync.OnceValue(func() bool { return c.Capture != nil && c.Capture.CaptureFilter(ctx, source) != "" })
+	var sharing, others []string
+	for _, record := range records {
+		if c.declaredWay(record) == api.WayBinlog && !record.Sharded() && !isFiltered() {
+			sharing = append(sharing, record.Name)
+		} else {
+			others = append(others, record.Name)
+		}
+	}
+
+	check := func(name string) { c.check(ctx, name, began) }
+	coalesce.ForEach(sharing, coalesce.BatchMax, check)
+	coalesce.ForEach(others, unsharedChecksMax, check)
 }
 
 // Look compares a mapping with its table now, and reports whether its record has changed. Callers use it when a table

@@ -1,0 +1,152 @@
+// Package coalesce lets concurrent callers share a request to a server.
+//
+// A caller only gets the response to a request that was sent after its call began. So that response is as fresh as one of its own, which
+// would not be true with a cache or with singleflight. A caller that is alone sends its request at once. Those that arrive meanwhile
+// form the next batch, and the first of them sends it.
+package coalesce
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// BatchMax is the largest number of callers that share a request.
+	BatchMax = 32
+
+	// A batch waits only so long for the request before it, which may hang. That of a Group usually takes several round trips.
+	batchWaitMax = 50 * time.Millisecond
+	groupWaitMax = 300 * time.Millisecond
+)
+
+// Batcher combines questions of type Q, whose responses have type R. The zero value is ready for use.
+type Batcher[Q, R any] struct {
+	mu     sync.Mutex
+	newest map[string]*batch[Q, R] // by kind, until it is done
+}
+
+type batch[Q, R any] struct {
+	questions []Q
+	isSent    bool
+	done      chan struct{}
+
+	// These are written before done is closed.
+	responses   []R
+	err         error
+	isAbandoned bool // its sender has given up, so its result says nothing about the server
+}
+
+// Send returns a response to each question, in their order, or an error for all of them.
+type Send[Q, R any] func(ctx context.Context, questions []Q) ([]R, error)
+
+// Ask returns the response to a question. All callers with the same kind must pass equivalent functions.
+func (b *Batcher[Q, R]) Ask(ctx context.Context, kind string, question Q, send Send[Q, R]) (R, error) {
+	return b.ask(ctx, kind, question, send, batchWaitMax)
+}
+
+func (b *Batcher[Q, R]) ask(ctx context.Context, kind string, question Q, send Send[Q, R], waitMax time.Duration) (response R, err error) {
+	for {
+		own, earlier, place := b.join(kind, question)
+		isSender := place == 0
+		if isSender {
+			earlier.await(ctx, waitMax)
+			b.send(ctx, kind, own, send)
+		} else {
+			select {
+			case <-own.done:
+			case <-ctx.Done():
+				return response, ctx.Err()
+			}
+		}
+
+		switch {
+		case own.isAbandoned && !isSender:
+			continue
+		case own.err != nil:
+			return response, own.err
+		}
+		return own.responses[place], nil
+	}
+}
+
+// join adds a question to a batch that has not been sent. If that is a new one, earlier is the unfinished batch before it, or nil.
+func (b *Batcher[Q, R]) join(kind string, question Q) (own, earlier *batch[Q, R], place int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.newest == nil {
+		b.newest = map[string]*batch[Q, R]{}
+	}
+
+	own = b.newest[kind]
+	if own == nil || own.isSent || len(own.questions) == BatchMax {
+		earlier = own
+		own = &batch[Q, R]{done: make(chan struct{}), isAbandoned: true}
+		b.newest[kind] = own
+	}
+	own.questions = append(own.questions, question)
+	return own, earlier, len(own.questions) - 1
+}
+
+// await waits until a batch is done, unless it is nil.
+func (b *batch[Q, R]) await(ctx context.Context, limit time.Duration) {
+	if b == nil {
+		return
+	}
+	select {
+	case <-b.done:
+	case <-time.After(limit):
+	case <-ctx.Done():
+	}
+}
+
+func (b *Batcher[Q, R]) send(ctx context.Context, kind string, own *batch[Q, R], send Send[Q, R]) {
+	defer b.finish(kind, own) // also after a panic, which the HTTP server survives
+
+	b.mu.Lock()
+	own.isSent = true
+	b.mu.Unlock()
+
+	own.responses, own.err = send(ctx, own.questions)
+
+	// A socket can report the deadline a moment before the context does.
+	deadline, hasDeadline := ctx.Deadline()
+	own.isAbandoned = ctx.Err() != nil || (hasDeadline && !time.Now().Before(deadline))
+}
+
+func (b *Batcher[Q, R]) finish(kind string, own *batch[Q, R]) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.newest[kind] == own {
+		delete(b.newest, kind)
+	}
+	close(own.done)
+}
+
+// Group is a [Batcher] for callers who all ask the same. They get the same response, and must not change it.
+type Group[R any] struct{ batcher Batcher[struct{}, R] }
+
+// Do returns the result of a call of ask, or of the equivalent function of another caller with the same kind.
+func (g *Group[R]) Do(ctx context.Context, kind string, ask func(context.Context) (R, error)) (R, error) {
+	send := func(ctx context.Context, callers []struct{}) ([]R, error) {
+		response, err := ask(ctx)
+		return slices.Repeat([]R{response}, len(callers)), err
+	}
+	return g.batcher.ask(ctx, kind, struct{}{}, send, groupWaitMax)
+}
+
+// ForEach calls f with each item, in at most limit goroutines, and returns when all calls have.
+func ForEach[T any](items []T, limit int, f func(T)) {
+	var calls errgroup.Group
+	calls.SetLimit(limit)
+	for _, item := range items {
+		calls.Go(func() error {
+			f(item)
+			return nil
+		})
+	}
+	_ = calls.Wait() // no call fails
+}
