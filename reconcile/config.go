@@ -22,7 +22,7 @@ var ErrConfig = errors.New("reconcile: configuration not usable")
 
 // Config has the task's limits. See [Default].
 type Config struct {
-	ReconciliationsMax int           // reconciliations that work at once; others wait in the order of their start
+	ReconciliationsMax int           // reconciliations that make long scans at once; others wait in the order of their start
 	ChunkRowsStart     int           // rows in the first read of a reconciliation
 	ChunkRowsMax       int           // rows in one read
 	ChunkTime          time.Duration // reads are sized to take this long
@@ -45,6 +45,9 @@ type Config struct {
 
 	SpotRowsPerSecond int           // rows of each source that spot checks compare; 0: there are no spot checks
 	SpotConfirm       time.Duration // how long a difference must last before a spot check counts it
+
+	// AboveUsualLatency makes TargetLatencyMax count from the usual latency of each target, so that distance is not taken for load.
+	AboveUsualLatency bool
 }
 
 // Default returns the limits for production. It has no spot checks, which only a node turns on.

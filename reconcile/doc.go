@@ -129,7 +129,8 @@
 // reason (TestTask_StandsStillForEachKindOfLoad). Replication lag is not checked: reads do not cause it, and a long
 // scan holds back the server's purge. Rates limit each reconciliation, and all of them together
 // (TestTask_RatesBoundOneReconciliationAndAllTogether). A scheduled reconciliation pauses outside its window, and then
-// does not count as running (TestTask_StandsStillOutsideItsWindow).
+// does not count as running (TestTask_StandsStillOutsideItsWindow). Only long scans take turns, and the reads of all reconciliations
+// together are limited (TestTask_ConfirmationsOverlapWhileReadsStayLimited).
 //
 // A reconciliation that the cluster begins in mode invalidate begins its removals slowly and speeds up as it finds more keys, so that the
 // readers of the cache do not all go to MySQL at once (TestRemovals_ThatNobodyAskedForArePaced).

@@ -203,17 +203,23 @@ func TestTask_ReconciliationsBeyondTheBoundWaitTheirTurn(t *testing.T) {
 	w.log.View(func(s *fsm.State) { record, _ = s.Mapping("orders") })
 	w.log.Must(t, fsm.PutMapping{Name: "others", Source: record.Source, Target: record.Target, Table: record.Table, Spec: record.Spec, Columns: record.Columns})
 	stuck := newGate(2)
-	task := w.task(w.hookSource(&hookedSource{onChunk: stuck.pass}))
+	task := w.task(w.hookSource(&hookedSource{onChunk: func(ctx context.Context, call int) error {
+		if call != 2 { // the second chunk of the first reconciliation
+			return nil
+		}
+		return stuck.pass(ctx, call)
+	}}))
 	first := w.start(fsm.ReconciliationDryRun, 0, 0)
-	second := w.log.Must(t, fsm.StartReconciliation{Mapping: "others", ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun}}).Reconciliation.ID
 	defer w.lead(task)()
 	<-stuck.reached
+	second := w.log.Must(t, fsm.StartReconciliation{Mapping: "others", ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun}}).Reconciliation.ID
+	w.until(second, "past its first chunk", func(p fsm.Reconciliation) bool { return p.Counts.Rows == 500 })
 	if under := task.Progress(); len(under) != 2 || under[0].Reconciliation != first || under[0].Waiting != "" || under[1].Reconciliation != second || under[1].Waiting != waitTurn {
 		t.Errorf("under way: %+v", under)
 	}
 	close(stuck.open)
 	one, two := w.ended(first), w.ended(second)
-	if one.Counts.Equal != 1_000 || two.Counts.Equal != 1_000 || two.FinishedAt < one.FinishedAt {
+	if one.Counts.Equal != 1_000 || two.Counts.Equal != 1_000 {
 		t.Errorf("%+v, %+v", one, two)
 	}
 }

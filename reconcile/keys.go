@@ -87,7 +87,7 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	if p.seeksLateRows() {
 		k.suspects.HasRow = func(found compare.RowOfKey) { k.withRow = append(k.withRow, found) }
 	}
-	k.scanner = rediscache.Scanner{Target: p.sweeper, Pattern: patternOf(k.prefixes), Cursor: k.at.Cursor, Life: k.at.Life}
+	k.scanner = rediscache.Scanner{Target: p.sweeper, Pattern: patternOf(k.prefixes), Cursor: k.at.Cursor, Life: k.at.Life, Strides: true}
 	return k, nil
 }
 
@@ -194,13 +194,19 @@ func (k *keyPhase) scanPart(ctx context.Context) error {
 	if _, err := k.mappingRecord(); err != nil {
 		return err
 	}
+	isFirst := k.at.Cursor == 0
+	if !isFirst {
+		if err := k.awaitTurn(ctx); err != nil {
+			return err
+		}
+	}
 	if err := k.admit(ctx); err != nil {
 		return err
 	}
 	part := &keyPart{}
 	var keys []string
 	var stopped error
-	began := time.Now()
+	var began time.Time
 	take := func(batch rediscache.Scanned) (more bool) {
 		if k.at.Life != "" && k.at.Life != batch.Life {
 			k.restart()
@@ -213,7 +219,19 @@ func (k *keyPhase) scanPart(ctx context.Context) error {
 		stopped = k.spend(ctx, len(batch.Keys), len(batch.Keys))
 		return stopped == nil && len(keys) < k.partKeys() && time.Since(began) < k.config.CheckpointEvery
 	}
-	err := k.retry(ctx, laneJudge, func() error { return k.unlessOptional(k.scanner.Run(ctx, take)) })
+	limit := k.config.limitOf(&k.limits.targets, k.declared.Target)
+	err := k.retry(ctx, laneJudge, func() error {
+		return limit.run(ctx, func() error {
+			began = time.Now()
+			return k.unlessOptional(k.scanner.Run(ctx, take))
+		})
+	})
+	if ended(k.at) {
+		k.endTurn()
+	}
+	if isFirst || ended(k.at) || !k.hasTurn() { // a scanner that waits must not keep a connection from the deliveries
+		k.scanner.Close()
+	}
 	if err := cmp.Or(err, stopped); err != nil {
 		return err
 	}

@@ -52,7 +52,8 @@ const (
 
 // progress is written by the goroutines of a reconciliation, and may be read by any goroutine.
 type progress struct {
-	stalled [lanes]atomic.Bool // the lane fails again and again
+	stalled   [lanes]atomic.Bool // the lane fails again and again
+	wantsTurn atomic.Bool        // it is within a long scan
 
 	mu      sync.Mutex
 	shown   Progress
@@ -168,12 +169,9 @@ func (t *Task) Progress() []Progress {
 	return out
 }
 
-// stalled reports whether a reconciliation only waits for a failure to pass, or for its rate of removals.
-func (t *Task) stalled(id uint64) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	p := t.under[id]
-	return p != nil && (p.stalled[laneJudge].Load() || p.stalled[laneScan].Load() || p.isPaced())
+// isStalled reports whether a reconciliation only waits for a failure to pass, or for its rate of removals.
+func (p *progress) isStalled() bool {
+	return p.stalled[laneJudge].Load() || p.stalled[laneScan].Load() || p.isPaced()
 }
 
 // track adds a reconciliation to Progress until the returned function is called.

@@ -46,10 +46,13 @@ type reconciliation struct {
 	target   Target
 	sweeper  Sweeper // nil if the target's keys cannot be listed
 
-	brake  brake
-	pace   *rate.Limiter // of this reconciliation
-	adding *rate.Limiter // for the keys that it adds: see setPace
-	shared *rate.Limiter // of all reconciliations of the leader
+	hasTurn func() bool
+	limits  *serverLimits
+	gauge   *gauge
+	brake   brake
+	pace    *rate.Limiter // of this reconciliation
+	adding  *rate.Limiter // for the keys that it adds: see setPace
+	shared  *rate.Limiter // of all reconciliations of the leader
 
 	removals  *rate.Limiter // likewise: see paceRemovals
 	removedAt time.Time     // used only by judge
@@ -85,9 +88,11 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
 			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision), compared: t.comparedRowsOf(record.ID),
-			shared: t.shared, removals: t.removals, incidents: t.Incidents}
+			shared: t.shared, removals: t.removals, incidents: t.Incidents,
+			limits: &t.limits, gauge: t.gauge, hasTurn: func() bool { return t.hasTurn(record.ID) }}
 		p.setPace()
 		err := p.work(ctx, t.Parts)
+		p.endTurn()
 		if !errors.Is(err, errMoved) || p.pause(ctx, laneJudge, attempt, err) != nil {
 			if over := t.record(record.ID); over.FinishedAt > 0 {
 				logger.Info("reconciliation ended", "state", over.State, "reason", over.Reason, "rows", over.Counts.Rows, "differences", over.Counts.Differences())
@@ -149,6 +154,7 @@ func (p *reconciliation) compareTable(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	chunks := make(chan chunk)
 	group.Go(func() error {
+		defer p.endTurn() // the last confirmations need none
 		if sparse {
 			return p.scanRows(ctx, cached, chunks)
 		}
@@ -225,7 +231,9 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	if tables, isSharded := p.source.(*shard.Tables); isSharded && p.logged.Orphans {
 		p.part.Shards = tables.Involved(whole, p.part.Shards)
 	}
+	p.source = limitedSource{p.source, p.config.limitOf(&p.limits.sources, record.Source)}
 	reading := parts.forComparer(record, p.mapping)
+	reading.Source = p.source
 	reading.Fill = p.logged.Fill
 	if p.logged.Mode == fsm.ReconciliationDryRun { // it adds nothing, and reports all that is absent
 		reading.NoRoom = nil

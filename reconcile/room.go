@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -61,11 +63,23 @@ func (p *reconciliation) setPace() {
 
 // paceAdding waits until the missing keys among some results may be added.
 func (p *reconciliation) paceAdding(ctx context.Context, results []compare.Result) error {
+	if p.adding == nil {
+		return nil
+	}
+
 	missing := 0
 	for i := range results {
 		if results[i].Verdict == mapping.Missing {
 			missing++
 		}
 	}
-	return p.spendFrom(ctx, p.adding, missing)
+	if err := p.spendFrom(ctx, p.adding, missing); err != nil {
+		return err
+	}
+
+	// Each rate was chosen as if it had the free memory almost to itself, so many small tables at once could overfill the target.
+	stored, _ := p.limits.adding.LoadOrStore(p.declared.Target, rate.NewLimiter(p.adding.Limit(), chunkRowsMin))
+	all := stored.(*rate.Limiter)
+	all.SetLimit(p.adding.Limit() * rate.Limit(p.config.ReconciliationsMax))
+	return p.spendFrom(ctx, all, missing)
 }

@@ -87,6 +87,9 @@ func (p *reconciliation) scan(ctx context.Context, after []string, out chan<- ch
 			return nil
 		}
 		after = read.Cursor
+		if err := p.awaitTurn(ctx); err != nil {
+			return err
+		}
 	}
 }
 

@@ -32,7 +32,7 @@ func (p *reconciliation) mayBeSparse() bool {
 
 // cachedRows returns the tuples of the rows that have keys. sparse is false if the table should be read instead.
 func (p *reconciliation) cachedRows(ctx context.Context) (tuples [][]string, sparse bool) {
-	if !p.mayBeSparse() {
+	if !p.mayBeSparse() || p.awaitTurn(ctx) != nil {
 		return nil, false
 	}
 	keys, sparse := p.listKeys(ctx)

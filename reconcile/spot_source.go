@@ -322,8 +322,7 @@ func (s *spotter) admits(ctx context.Context, c *spotCache) bool {
 		ctx, cancel := context.WithTimeout(ctx, spotTimeout)
 		defer cancel()
 		hold = spotHold{until: time.Now().Add(spotLoadEvery)}
-		backlog := backlogOf(s.task.Log, c.record.Name)
-		if overload := s.task.config.overload(ctx, backlog, c.table.source, s.task.Targets[c.record.Target]); overload != "" {
+		if overload := s.task.gauge.overload(ctx, c.record.Mapping, c.table.source, s.task.Targets[c.record.Target]); overload != "" {
 			hold.why = "the servers are busy: " + overload
 		}
 		s.loads[c.record.Target] = hold

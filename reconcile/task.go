@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -77,6 +76,8 @@ type Task struct {
 
 	shared    *rate.Limiter // for the keys that all reconciliations read; nil: no limit
 	removals  *rate.Limiter // for the keys that they remove without being asked; nil: no limit
+	limits    serverLimits
+	gauge     *gauge
 	agreement *agreement
 	spots     *spots
 
@@ -103,6 +104,7 @@ func New(config Config, parts Parts) (*Task, error) {
 		parts.Clock = time.Now
 	}
 	return &Task{config: config, Parts: withLegacyFeatures(parts), shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
+		gauge:    &gauge{config: config, log: parts.Log, latencies: map[string][]latencyReading{}},
 		relapses: map[uint64]*compare.Relapses{}, compared: map[uint64]*comparedRows{},
 		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
 }
@@ -169,9 +171,7 @@ func (s *supervisor) run(ctx context.Context, wake <-chan struct{}) error {
 }
 
 // adjust stops reconciliations that the state no longer lists as running, or whose window has closed, and starts
-// others. A stopping reconciliation counts for the limit until it has ended; one outside its window does not, nor does
-// a stalled one. When that works again, the newest ones beyond the limit stop. timed reports whether adjust must be
-// repeated even if the state does not change.
+// the others. timed reports whether adjust must be repeated even if the state does not change.
 func (s *supervisor) adjust(ctx context.Context) (timed bool) {
 	running := s.task.running()
 	now, standing := s.task.Clock(), map[uint64]Progress{}
@@ -185,28 +185,22 @@ func (s *supervisor) adjust(ctx context.Context) (timed bool) {
 			standing[p.ID] = Progress{Reconciliation: p.ID, Mapping: p.Mapping, Phase: p.Phase, Estimate: p.Estimate, Throttled: throttledWindow}
 		}
 	}
-	working := 0
-	for _, id := range slices.Sorted(maps.Keys(s.active)) {
-		counts := !s.task.stalled(id)
-		if counts {
-			working++
-		}
-		if counts && working > s.task.config.ReconciliationsMax || !slices.ContainsFunc(open, func(p fsm.Reconciliation) bool { return p.ID == id }) {
-			s.active[id]()
+	for id, stop := range s.active {
+		if !slices.ContainsFunc(open, func(p fsm.Reconciliation) bool { return p.ID == id }) {
+			stop()
 		}
 	}
 	for _, p := range open {
 		switch {
 		case s.active[p.ID] != nil:
-		case working < s.task.config.ReconciliationsMax:
-			working++
+		case len(s.active) < fsm.ReconciliationsRunningMax: // approvals can queue more than that
 			s.start(ctx, p)
 		default:
 			standing[p.ID] = Progress{Reconciliation: p.ID, Mapping: p.Mapping, Phase: p.Phase, Estimate: p.Estimate, Waiting: waitTurn}
 		}
 	}
 	s.task.stand(standing)
-	return timed || len(open) > s.task.config.ReconciliationsMax
+	return timed
 }
 
 // followQuestions keeps one goroutine for each reconciliation that asks about keys without a row. It does not count for the limit.

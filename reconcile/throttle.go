@@ -28,7 +28,8 @@ func (p *reconciliation) admit(ctx context.Context) error {
 	last, stuck := 0, 0 // the backlog, and for how many looks it has not shrunk
 	for {
 		if time.Since(p.brake.looked) >= p.config.ThrottleEvery {
-			reason := p.config.overload(ctx, backlogOf(p.log, p.logged.Mapping), p.source, p.target)
+			record, _ := p.mappingRecord() // the next step notices if the mapping has changed
+			reason := p.gauge.overload(ctx, record, p.source, p.target)
 			if reason != "" && p.brake.reason == "" {
 				p.logger.Info("reconciliation paused by load", "throttled", reason)
 			}
@@ -63,21 +64,6 @@ func backlogOf(log Log, mapping string) (n int) {
 		})
 	})
 	return n
-}
-
-// overload returns the first value that is above its limit, with the figures. A server that does not answer does not
-// count as load, because reading from it will fail and be retried.
-func (c Config) overload(ctx context.Context, backlog int, source Source, target Target) string {
-	if backlog > c.BacklogMax {
-		return fmt.Sprintf("backlog %d > %d", backlog, c.BacklogMax)
-	}
-	if threads, err := source.ThreadsRunning(ctx); err == nil && threads > c.ThreadsRunningMax {
-		return fmt.Sprintf("threads_running %d > %d", threads, c.ThreadsRunningMax)
-	}
-	if latency, err := target.Latency(ctx); err == nil && latency > c.TargetLatencyMax {
-		return fmt.Sprintf("target_latency %v > %v", latency.Round(100*time.Microsecond), c.TargetLatencyMax)
-	}
-	return ""
 }
 
 // spend waits until the given numbers of rows and keys are within the reconciliation's own rate, and within the rate

@@ -373,6 +373,7 @@ func (c *cli) runOnce(parent context.Context, p *onceServers, options fsm.Reconc
 	}
 	config := reconcile.Default()
 	config.Patience = oncePatience
+	config.AboveUsualLatency = true
 	task, err := reconcile.New(config, reconcile.Parts{Log: log, Sources: map[string]reconcile.Source{p.spec.Source: p.source},
 		Targets: map[string]reconcile.Target{p.spec.Target: p.target}, Sweepers: map[string]reconcile.Sweeper{p.spec.Target: p.target},
 		Acknowledged: staleness.NoDeliveries{}, Forms: p.forms, Exact: p.forms == nil, Logger: slog.New(slog.DiscardHandler)})

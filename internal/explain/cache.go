@@ -149,7 +149,7 @@ func found(rows, different uint64) string {
 
 // waits has the sentences for the codes of [api.ReconciliationProgress.Waiting].
 var waits = map[string]api.Why{
-	"turn":               {Text: "It is waiting for other reconciliations to end.", Next: "quiesce reconciliation ls"},
+	"turn":               {Text: "It is waiting for other reconciliations to end, because of reconcile.reconciliations_max.", Next: "quiesce reconciliation ls"},
 	"relay":              {Text: "It is waiting for changes that have not been read from MySQL yet.", Next: "quiesce outbox stats"},
 	"not_applied":        {Text: "It cannot save its progress in the cluster.", Next: "quiesce why cluster"},
 	"outbox_full":        {Text: "The outbox has no room for its repairs.", Next: "quiesce outbox stats"},
@@ -240,7 +240,7 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	case g == nil || g.Throttled == "" && g.Waiting == "":
 		return w
 	case g.Throttled != "":
-		cause = api.Why{Text: "It is throttled because the servers are busy: " + g.Throttled + "."}
+		cause = api.Why{Text: "It is throttled because " + cmp.Or(HeldBack(g.Throttled, ""), "the servers are busy") + ": " + g.Throttled + "."}
 	case g.Waiting == "confirming":
 		cause = api.Why{Text: fmt.Sprintf("It is checking %s again, because a delivery may be under way.", counted(g.Open, "difference"))}
 	default:

@@ -7,6 +7,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/reconcile"
 )
 
@@ -20,6 +21,16 @@ func (v reconciliationsView) Progress() []httpapi.ReconciliationProgress {
 		out = append(out, httpapi.ReconciliationProgress{Reconciliation: p.Reconciliation, Mapping: p.Mapping, RowsPerSecond: p.RowsPerSecond, ETA: p.ETA, Waiting: p.Waiting, Throttled: p.Throttled, Open: p.Open, ChunkRows: p.ChunkRows})
 	}
 	return out
+}
+
+// heldBack implements health.Parts.HeldBack.
+func (v reconciliationsView) heldBack(id uint64) string {
+	for _, p := range v.task.Progress() {
+		if p.Reconciliation == id {
+			return explain.HeldBack(p.Throttled, p.Waiting)
+		}
+	}
+	return ""
 }
 
 // Agreement implements httpapi.Reconciliations.

@@ -245,6 +245,7 @@ func (w *wiring) openHealth(prober *reach.Prober) {
 		Tables:     w.tableChecks,
 		Deliveries: w.delivery,
 		Spots:      w.reconciler,
+		HeldBack:   reconciliationsView{w.reconciler}.heldBack,
 		Templates:  w.scout,
 		Incident:   w.incidents.Of,
 		Blockers:   w.servers.blockers,

@@ -119,6 +119,9 @@ func (f *Facts) withReconciliation(found *finding) *finding {
 		removed := max(p.Unchecked.Keys, p.Counts.Repaired)
 		found.why += fmt.Sprintf(" and removes the keys gradually, %d so far (to stop it: quiesce reconciliation pause %d)", removed, p.ID)
 	}
+	if f.HeldBack != "" {
+		found.why += "; it is held back because " + f.HeldBack
+	}
 	if f.shards.mixed && len(f.Spec.Compare) > 0 {
 		found.why += "; its shards have different columns, and it waits at one that lacks a compared column until you have migrated them all"
 	}

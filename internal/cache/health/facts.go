@@ -39,6 +39,7 @@ type Facts struct {
 	FenceFault     Advice      // why the probes of its source's fences fail
 	TemplateNote   string      // what speaks against a template that counts as seen
 	PrefixNote     string      // see Parts
+	HeldBack       string      // see Parts
 	Found          *spot.Found // only while a spot check reports new differences
 
 	SourceIncident, TargetIncident *api.Incident // nil while the server works

@@ -22,9 +22,10 @@ const (
 	// and come back, and the person should not wait for either.
 	startsAfterFill = 2
 
-	// While a new cache waits for its changes to arrive, it is looked at this often, for at most eagerFor.
+	// While a new cache waits for its changes to arrive, or a repair for others to end, it is looked at this often, for at most eagerFor.
 	eagerEvery = 50 * time.Millisecond
 	eagerFor   = 5 * time.Second
+	eagerRest  = 4 // the pause after a step, in times that it took
 )
 
 // Policy has the settings of automatic repairs.
@@ -79,16 +80,17 @@ func (r *Repairer) Forget() {
 	r.starts = nil
 }
 
-// Look takes the next step with each cache. While a new one waits for its changes to arrive, it goes on for some seconds.
+// Look takes the next step with each cache. While one of them waits to begin, it goes on for some seconds.
 func (r *Repairer) Look(ctx context.Context) {
-	for r.Step(ctx) && time.Now().Before(r.eagerUntil) {
-		if pause.For(ctx, eagerEvery) != nil {
+	for began := time.Now(); r.Step(ctx) && time.Now().Before(r.eagerUntil); began = time.Now() {
+		rest := min(eagerRest*time.Since(began), repairEvery) // a step with hundreds of caches takes a while
+		if pause.For(ctx, max(eagerEvery, rest)) != nil {
 			return
 		}
 	}
 }
 
-// Step takes the next step with each cache. It reports whether a fill waits for its changes to arrive.
+// Step takes the next step with each cache. It reports whether a fill waits for its changes to arrive, or a repair for others to end.
 func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 	r.mu.Lock()
 	maps.DeleteFunc(r.starts, func(_ string, s starts) bool { return time.Since(s.last) > startsWindow })
@@ -114,6 +116,7 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 				freeSlots--
 			}
 			mustQueue := isStart && freeSlots < 0
+			waiting = waiting || mustQueue
 			if repair.Command != nil && !mustQueue {
 				commands = append(commands, repair.Command)
 			}
@@ -284,6 +287,7 @@ func (r *Repairer) noteStart(name string, result fsm.Result, err error) {
 		return
 	}
 
+	r.eagerUntil = time.Now().Add(eagerFor) // if it is short, the next one should follow at once
 	next := starts{last: time.Now(), id: result.Reconciliation.ID}
 	r.Logger.Info("a mapping needs reconciliation; it was started", "mapping", name, "reconciliation", next.id)
 	onlySomeShards := false

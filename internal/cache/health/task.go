@@ -76,6 +76,8 @@ type Parts struct {
 		SpotChecks(m fsm.Mapping) spot.Report
 		AskForSpotCheck(m fsm.Mapping, after time.Time)
 	}
+	// HeldBack returns a clause on which setting holds a running reconciliation back, or "". It may be nil.
+	HeldBack func(reconciliation uint64) string
 	// Horizon returns that of a mapping's source at a cluster time. It may be nil.
 	Horizon func(m fsm.Mapping, now uint64) Horizon
 	// Shared adds what is known about the others that use the servers: Claim, OtherServers and Denied. It may be nil.
@@ -240,6 +242,9 @@ func (t *Task) observe(f *Facts) {
 	}
 	f.Target = t.Servers.Seen(fsm.ServerTarget, m.Target)
 
+	if t.HeldBack != nil && f.Unfinished.ID != 0 {
+		f.HeldBack = t.HeldBack(f.Unfinished.ID)
+	}
 	if t.Horizon != nil {
 		f.Horizon = t.Horizon(m, f.NowMs)
 	}

@@ -229,6 +229,7 @@ func (c *Config) Reconciliations() reconcile.Config {
 	r.ReconciliationsMax = cmp.Or(given.ReconciliationsMax, given.PassesMax, r.ReconciliationsMax)
 	r.ThreadsRunningMax = cmp.Or(given.ThreadsRunningMax, r.ThreadsRunningMax)
 	r.TargetLatencyMax = cmp.Or(given.TargetLatencyMax, r.TargetLatencyMax)
+	r.AboveUsualLatency = given.TargetLatencyMax == 0
 	r.BacklogMax = cmp.Or(given.BacklogMax, r.BacklogMax)
 	r.KeysPerSecond = cmp.Or(given.KeysPerSecond, r.KeysPerSecond)
 	if given.SamplesPerSecond != nil {

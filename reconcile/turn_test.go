@@ -1,0 +1,69 @@
+package reconcile
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/fsm"
+)
+
+func TestTask_ConfirmationsOverlapWhileReadsStayLimited(t *testing.T) {
+	t.Parallel()
+	const caches, confirmMs = 8, 60_000
+	w := newWorld(t, 600, nil) // two chunks, so each needs the turn
+	w.config.ReconciliationsMax = 1
+	w.exec("UPDATE orders SET name = 'changed' WHERE id = 1")
+	for i := range caches {
+		name := fmt.Sprint("copy", i)
+		w.putAs(name, w.mapping.Spec())
+		w.log.Must(t, fsm.StartReconciliation{Mapping: name,
+			ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, ConfirmMs: confirmMs}})
+	}
+
+	var reading atomic.Int64
+	slowRead := func(context.Context, int) error {
+		defer reading.Add(-1)
+		if got := reading.Add(1); got > 2 {
+			t.Errorf("%d reads are under way, want at most 2", got)
+		}
+		time.Sleep(20 * time.Millisecond)
+		return nil
+	}
+	task := w.task(w.hookSource(&hookedSource{onChunk: slowRead, onRows: slowRead}))
+	defer w.lead(task)()
+
+	harness.Until(t, "all reconciliations await their confirmations", func() bool {
+		return len(slices.DeleteFunc(task.Progress(), func(p Progress) bool { return p.Waiting != waitConfirming })) == caches
+	})
+}
+
+func TestGauge_DistanceIsNotLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &gauge{config: Default(), log: newTestLog(), latencies: map[string][]latencyReading{}}
+		expect := func(ms time.Duration, want string) {
+			t.Helper()
+			source := &hookedSource{threads: func() int { return 1 }}
+			target := &hookedTarget{latency: func() time.Duration { return ms * time.Millisecond }}
+			if got := g.overload(t.Context(), fsm.Mapping{Target: "cache"}, source, target); got != want {
+				t.Errorf("at %d ms, got %q, want %q", ms, got, want)
+			}
+		}
+
+		expect(30, "target_latency 30ms > 20ms") // a configured limit is absolute
+
+		g.config.AboveUsualLatency = true
+		expect(30, "")
+		expect(50, "")
+		expect(90, "target_latency 90ms > 50ms")
+		time.Sleep(usualLatencyFor + time.Second)
+		expect(90, "")
+		expect(1, "")
+		expect(30, "target_latency 30ms > 21ms")
+	})
+}
