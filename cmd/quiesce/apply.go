@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -156,12 +157,31 @@ func (c *cli) confirm(question string, yes bool) error {
 // carryOut makes the changes. It does not wait for fills, so that the leader can run several at once.
 func (p *filePlan) carryOut(ctx context.Context) error {
 	fmt.Fprintln(p.out)
-	for i, change := range p.changes {
-		fmt.Fprintf(p.out, "[%d/%d] %s %s %s\n", i+1, len(p.changes), change.Action, change.Kind, change.Name)
-		if err := p.indented(func() error { return p.make(ctx, change) }); err != nil {
-			p.reportBegunRemovals(p.changes[i+1:])
-			return fmt.Errorf("%s %s: %w", change.Kind, change.Name, err)
+	heading := func(c *change) {
+		fmt.Fprintf(p.out, "[%d/%d] %s %s %s\n", slices.Index(p.changes, c)+1, len(p.changes), c.Action, c.Kind, c.Name)
+	}
+
+	size := int64(1)
+	for left := p.changes; len(left) > 0; {
+		began := time.Now()
+		group := nextGroup(left, size)
+		left = left[len(group):]
+		errs := p.concurrently(group, heading, func(c *change) error { return p.make(ctx, c) })
+		if group[0].isIndependent() {
+			size = nextSize(size, time.Since(began), p.timeout)
 		}
+
+		first := slices.IndexFunc(errs, func(err error) bool { return err != nil })
+		if first < 0 {
+			continue
+		}
+		for i := first + 1; i < len(group); i++ {
+			if errs[i] == nil {
+				p.step("warning", "cache %s has been added too", group[i].Name)
+			}
+		}
+		p.reportBegunRemovals(left)
+		return fmt.Errorf("%s %s: %w", group[first].Kind, group[first].Name, errs[first])
 	}
 	return nil
 }
@@ -236,18 +256,21 @@ func (p *filePlan) reportBegunRemovals(left []*change) {
 
 // awaitFills waits for each cache that is being filled. One that fails does not keep the others from being reported.
 func (p *filePlan) awaitFills(ctx context.Context) error {
+	left := slices.DeleteFunc(slices.Clone(p.changes), func(c *change) bool { return c.cache == nil || c.cache.plan.Unchanged })
+	heading := func(c *change) { fmt.Fprintf(p.out, "waiting for cache %s\n", c.Name) }
+
 	var failed []string
-	for _, change := range p.changes {
-		a := change.cache
-		if a == nil || a.plan.Unchanged {
-			continue
-		}
-		fmt.Fprintf(p.out, "waiting for cache %s\n", a.name)
-		if err := p.indented(func() error { return a.finish(ctx) }); err != nil {
-			p.say("cache " + a.name + ": " + withAdvice(err))
-			failed = append(failed, a.name)
+	for len(left) > 0 {
+		group := nextGroup(left, cachesAtOnce)
+		left = left[len(group):]
+		for i, err := range p.concurrently(group, heading, func(c *change) error { return c.cache.finish(ctx) }) {
+			if err != nil {
+				p.say("cache " + group[i].Name + ": " + withAdvice(err))
+				failed = append(failed, group[i].Name)
+			}
 		}
 	}
+
 	if len(failed) > 0 {
 		return advise(fmt.Errorf("the plan was applied, but these caches are not in step: %s", strings.Join(failed, ", ")), "see quiesce cache status")
 	}
@@ -268,9 +291,11 @@ func (a *addition) finish(ctx context.Context) error {
 	return inTurn(ctx, steps...)
 }
 
+const reportIndent = "    "
+
 // indented runs f with the lines of its report moved to the right.
 func (c *cli) indented(f func() error) error {
-	c.indent = "    "
+	c.indent = reportIndent
 	defer func() { c.indent = "" }()
 	return f()
 }

@@ -14,15 +14,13 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/textfile"
 )
-
-// plansAtOnce leaves half of a source's connections to the deliveries.
-const plansAtOnce = 4
 
 // The kinds and actions of a change.
 const (
@@ -44,6 +42,7 @@ type change struct {
 	place   string
 	secret  string // see appfile.Cache
 	cache   *addition
+	weight  int64 // see planWeight
 	service api.PutService
 	removal removalAsked
 	begun   *begunRemoval
@@ -109,6 +108,9 @@ func (c *cli) planFiles(ctx context.Context, asked applyAsked) (*filePlan, error
 	if asked.prune && len(app.Files) == 0 {
 		return nil, usage("--prune removes what a file of the same name has declared, so the file needs a line such as name: shop")
 	}
+
+	// Checks on distant servers take seconds, and the leader would begin them anew for a second attempt.
+	c.firstAttempt = c.timeout * 2 / 3
 
 	p := &filePlan{cli: c, asked: asked, app: app, dsns: map[string]string{}}
 	if p.inventory, err = c.takeInventory(ctx); err != nil {
@@ -217,9 +219,14 @@ func (p *filePlan) planCaches(ctx context.Context) error {
 	progress := p.progress(len(planned))
 
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(plansAtOnce)
+	capacity := semaphore.NewWeighted(cachesAtOnce)
 	for i, entry := range p.app.Caches {
 		group.Go(func() error {
+			if err := capacity.Acquire(ctx, planWeight(entry)); err != nil {
+				return err
+			}
+			defer capacity.Release(planWeight(entry))
+
 			defer progress()
 			planned[i], faults[i] = p.planCache(ctx, entry)
 			if silent(faults[i]) {
@@ -300,7 +307,7 @@ func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*additio
 }
 
 func (p *filePlan) addCache(entry appfile.Cache, a *addition) {
-	c := &change{Kind: kindCache, Name: a.name, Action: actionAdd, cache: a, place: entry.Place, secret: entry.DSNSecret}
+	c := &change{Kind: kindCache, Name: a.name, Action: actionAdd, cache: a, place: entry.Place, secret: entry.DSNSecret, weight: planWeight(entry)}
 	present, exists := p.mappingNamed(a.name)
 	if exists {
 		c.Action = actionChange

@@ -52,6 +52,8 @@ type cli struct {
 	by      string
 	indent  string // of the lines of a report
 
+	firstAttempt time.Duration // the timeout of a request's first attempt, if that is more than attemptMax
+
 	changed atomic.Bool   // the cluster has applied a request of this run
 	shared  *sharedClient // nil outside run
 }
@@ -145,7 +147,7 @@ func (c *cli) checkGlobals() error {
 func (c *cli) client() (*client.Client, error) { return c.clientTrying(c.timeout) }
 
 func (c *cli) clientTrying(retryFor time.Duration) (*client.Client, error) {
-	config := client.Config{Addrs: c.addrs, RequestTimeout: min(attemptMax, c.timeout), RetryFor: retryFor}
+	config := client.Config{Addrs: c.addrs, RequestTimeout: min(max(attemptMax, c.firstAttempt), c.timeout), RetryFor: retryFor}
 	if c.key != "" {
 		t, err := c.access()
 		if err != nil {

@@ -1,0 +1,118 @@
+package main
+
+import (
+	"bytes"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/appfile"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// Checking a cache takes the leader dozens of round trips to its servers, and it shares most of them among concurrent requests. So the
+// caches of a file are planned, added and awaited several at a time.
+const (
+	cachesAtOnce = 16
+
+	// costlyWeight is how many caches one counts for whose checks cannot be shared. That leaves half of a source's connections to the
+	// deliveries.
+	costlyWeight = 4
+)
+
+// planWeight returns how many of cachesAtOnce the plan of an entry takes.
+func planWeight(entry appfile.Cache) int64 {
+	request, spec := entry.Request, mapping.SpecOf(entry.Request.Spec)
+	examinesKeys := request.Adopt || spec.Mode == mapping.Invalidate
+	if examinesKeys || spec.TableName().IsPattern() || len(spec.Sources) > 0 {
+		return costlyWeight
+	}
+	return 1
+}
+
+// isIndependent reports whether a change may be made beside others. A changed or removed cache may free keys for a later one, a prefix
+// is checked against the caches that exist, and triggers lock the application's tables.
+func (c *change) isIndependent() bool {
+	addsCache := c.Kind == kindCache && c.Action == actionAdd
+	return addsCache && len(c.cache.spec.Prefixes) == 0 && c.cache.spec.GuardPrefix == "" && c.cache.spec.Way != mapping.WayTrigger
+}
+
+// nextGroup returns the first of some changes, with those after it that can be made at the same time.
+func nextGroup(changes []*change, atOnce int64) []*change {
+	count, weight := 0, int64(0)
+	for count < len(changes) && changes[count].isIndependent() && weight+changes[count].weight <= atOnce {
+		weight += changes[count].weight
+		count++
+	}
+	return changes[:max(count, 1)]
+}
+
+// nextSize returns how many caches are added at once after a group that took some time. The requests of a group wait for each other,
+// so slow servers get fewer of them, and none comes near its timeout.
+func nextSize(size int64, took, timeout time.Duration) int64 {
+	switch {
+	case took < timeout*2/5:
+		return min(2*size, cachesAtOnce)
+	case took > timeout*2/3:
+		return max(size/2, 1)
+	}
+	return size
+}
+
+// concurrently calls work with each change of a group, and returns the errors. It prints what it would print if it took one change after
+// the other: the heading of each, and then its report.
+func (p *filePlan) concurrently(group []*change, heading func(*change), work func(*change) error) []error {
+	errs := make([]error, len(group))
+	if len(group) == 1 {
+		heading(group[0])
+		errs[0] = p.indented(func() error { return work(group[0]) })
+		return errs
+	}
+
+	reports := make([]heldOutput, len(group))
+	workers := make([]sync.WaitGroup, len(group))
+	for i, c := range group {
+		c.cache.cli = p.reportingTo(&reports[i])
+		workers[i].Go(func() { errs[i] = work(c) })
+	}
+
+	for i, c := range group {
+		heading(c)
+		reports[i].release(p.out)
+		workers[i].Wait()
+		if c.cache.changed.Load() {
+			p.changed.Store(true)
+		}
+		c.cache.cli = p.cli
+	}
+	return errs
+}
+
+// reportingTo returns a command line with the same client that prints an indented report elsewhere.
+func (c *cli) reportingTo(out io.Writer) *cli {
+	return &cli{getenv: c.getenv, out: out, err: c.err, addrs: c.addrs, key: c.key, format: c.format, timeout: c.timeout, by: c.by,
+		indent: reportIndent, shared: c.shared}
+}
+
+// heldOutput keeps what is written to it until it is released.
+type heldOutput struct {
+	mu   sync.Mutex
+	held bytes.Buffer
+	out  io.Writer // nil before the release
+}
+
+func (h *heldOutput) Write(text []byte) (int, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.out == nil {
+		return h.held.Write(text)
+	}
+	return h.out.Write(text)
+}
+
+func (h *heldOutput) release(out io.Writer) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.out = out
+	_, _ = h.held.WriteTo(out) // a report that cannot be printed does not stop the work
+}
