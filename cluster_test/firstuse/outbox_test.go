@@ -73,3 +73,18 @@ func TestOutbox_SQLCanBeLeftToAnAdministrator(t *testing.T) {
 	u.await("quiesce cache add items --way outbox", 0)
 	u.await("quiesce cache wait", 0)
 }
+
+func TestOutbox_GrantsOnlyToAnAccountThatExistsOnTheSourcesServer(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	printed := u.Must(t, `quiesce-node init --print-sql --mysql "$M" --redis "$R"`)
+
+	u.want(addOutbox+` --yes --mysql "$M"`, 1, "nothing was changed", "was not found")
+	if u.accounts() != 0 || u.outboxTables() != 0 {
+		t.Fatalf("the refusal has left %d accounts and %d tables behind", u.accounts(), u.outboxTables())
+	}
+
+	u.exec(printedSQL(printed))
+	u.want(`quiesce-node add --outbox --yes --mysql "$(echo "$M" | sed s/127.0.0.1/localhost/)"`, 0, "added the outbox of main")
+}

@@ -27,6 +27,9 @@ func (r *addRun) sourceForOutbox(cfg config.Config, given address.MySQL) (name s
 		name = r.name
 	case r.mysql != "":
 		at := slices.IndexFunc(names, func(name string) bool { return isSameDatabase(addressOf(cfg.Sources[name]), given) })
+		if at < 0 { // the host may have another name; the two servers are compared before anything changes
+			at = slices.IndexFunc(names, func(name string) bool { return addressOf(cfg.Sources[name]).Database == given.Database })
+		}
 		if at >= 0 {
 			name = names[at]
 		}
@@ -108,7 +111,10 @@ func (r *addRun) createOutbox(ctx context.Context, servers *setup.Servers, sourc
 		source.DSN = source.Outbox.DSN
 	}
 	user := addressOf(source).User
-	statements := servers.OutboxStatements(ctx, user)
+	statements, err := servers.OutboxStatements(ctx, addressOf(source))
+	if err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
 
 	run, err := r.confirm(servers, "The outbox needs three tables, and the nodes' account needs privileges for them:", statements)
 	if err != nil {

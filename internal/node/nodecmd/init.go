@@ -413,7 +413,7 @@ func (r *initRun) conclude(findings []node.Finding, servers *setup.Servers) erro
 
 	step(r.out, "check", "%d of %d checks passed", passed, len(findings))
 	if slices.ContainsFunc(findings, failed) {
-		return errors.New("the node cannot work yet; fix the checks that are marked FAILED, and run init again")
+		return errors.New("the node cannot work yet; fix the checks that are marked FAILED, and run the command again")
 	}
 	r.next(servers)
 	return nil

@@ -176,6 +176,10 @@ func create(path, content string) error {
 
 // replace writes a file whole or not at all. One that exists keeps its owner and its permissions.
 func replace(path, content string) error {
+	if target, err := filepath.EvalSymlinks(path); err == nil { // a link stays a link
+		path = target
+	}
+
 	draft, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path))
 	if err != nil {
 		return err

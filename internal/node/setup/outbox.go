@@ -3,6 +3,7 @@ package setup
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,6 +46,10 @@ func withOutbox(text, name string) (changed string, found bool) {
 	switch outbox := valueOf(source, "outbox"); {
 	case outbox != nil && len(outbox.Content) > 0:
 		return withSetting(text, outbox, setting), true
+	case outbox != nil && outbox.Kind == yaml.MappingNode: // {}
+		return inserted(text, outbox, len("{"), setting), true
+	case outbox != nil && outbox.Value == "": // the parser places an absent value right after the colon
+		return inserted(text, outbox, 0, " {"+setting+"}"), true
 	case source.Style == yaml.FlowStyle:
 		return withSetting(text, source, "outbox: {"+setting+"}"), true
 	}
@@ -67,15 +72,23 @@ func valueOf(mapping *yaml.Node, key string) *yaml.Node {
 // withSetting inserts a setting before the last key of a mapping. The parser says where a key begins, but not where a value ends.
 func withSetting(text string, mapping *yaml.Node, setting string) string {
 	lastKey := mapping.Content[len(mapping.Content)-2]
-	lines := slices.Collect(strings.Lines(text))
-	line := []rune(lines[lastKey.Line-1])
-	before, after := string(line[:lastKey.Column-1]), string(line[lastKey.Column-1:])
-
 	if mapping.Style == yaml.FlowStyle {
-		setting += ", "
-	} else {
-		setting = strings.ReplaceAll(setting+"\n", "\n", "\n"+before) // before is the indentation
+		return inserted(text, lastKey, 0, setting+", ")
 	}
-	lines[lastKey.Line-1] = before + setting + after
-	return strings.Join(lines, "")
+	newLine := lineBreak.FindString(text) + strings.Repeat(" ", lastKey.Column-1)
+	return inserted(text, lastKey, 0, strings.ReplaceAll(setting+"\n", "\n", newLine))
+}
+
+// lineBreak matches what the parser counts as the end of a line.
+var lineBreak = regexp.MustCompile(`\r\n|[\r\n\x{85}\x{2028}\x{2029}]`)
+
+// inserted returns a text with an addition at some characters after the beginning of a node.
+func inserted(text string, at *yaml.Node, after int, addition string) string {
+	lineStart := 0
+	for _, found := range lineBreak.FindAllStringIndex(text, at.Line-1) {
+		lineStart = found[1]
+	}
+	rest := []rune(text[lineStart:])
+	column := min(at.Column-1+after, len(rest))
+	return text[:lineStart] + string(rest[:column]) + addition + string(rest[column:])
 }

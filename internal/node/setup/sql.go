@@ -2,9 +2,11 @@ package setup
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
@@ -74,18 +76,55 @@ func (s *Servers) Statements(a Account, capture Capture) []string {
 	return all
 }
 
-// OutboxStatements returns the SQL that adds the outbox to a source whose account exists.
-func (s *Servers) OutboxStatements(ctx context.Context, user string) []string {
-	// Without the right to list accounts, the hosts are those that init would choose.
-	var hosts []string
-	_ = s.account.Each(ctx, "SELECT Host AS host FROM mysql.user WHERE User = ? ORDER BY 1", []any{user},
-		func(cell map[string]string) { hosts = append(hosts, cell["host"]) })
-	if len(hosts) == 0 {
-		hosts = s.hosts
+// OutboxStatements returns the SQL that adds the outbox to a source whose account exists. own is the address that the nodes use.
+func (s *Servers) OutboxStatements(ctx context.Context, own address.MySQL) ([]string, error) {
+	names, err := s.existingAccounts(ctx, own)
+	if err != nil {
+		return nil, err
+	}
+	account := strings.Join(names, ", ")
+	return append(s.outboxStatements(account), "GRANT PROCESS ON *.* TO "+account), nil // with which it sees a TRUNCATE
+}
+
+// existingAccounts returns the accounts of the nodes on this server. It never guesses, because MariaDB can respond to a GRANT for an
+// unknown account by creating it without a password.
+func (s *Servers) existingAccounts(ctx context.Context, own address.MySQL) ([]string, error) {
+	here, err := s.account.Fingerprint(ctx)
+	if err != nil {
+		return nil, err
+	}
+	current, there, loginErr := logInAs(ctx, own) // the account may be limited to other machines
+	if loginErr == nil && here != there {
+		return nil, fmt.Errorf("the source is at %s, and --mysql leads to another server; correct that address, or choose another --name", own.Addr)
 	}
 
-	account := strings.Join(accountNames(user, hosts), ", ")
-	return append(s.outboxStatements(account), "GRANT PROCESS ON *.* TO "+account) // with which it sees a TRUNCATE
+	var hosts []string
+	_ = s.account.Each(ctx, "SELECT Host AS host FROM mysql.user WHERE User = ? ORDER BY 1", []any{own.User}, // not every administrator may
+		func(cell map[string]string) { hosts = append(hosts, cell["host"]) })
+	switch {
+	case len(hosts) > 0:
+		return accountNames(own.User, hosts), nil
+	case loginErr != nil:
+		return nil, fmt.Errorf("the nodes' account %s was not found; create it first, or name an administrator who may read mysql.user: %w",
+			own.User, loginErr)
+	}
+	return []string{current}, nil
+}
+
+// logInAs returns the account that an address logs in to, as GRANT names it, and the fingerprint of its database.
+func logInAs(ctx context.Context, own address.MySQL) (name, fingerprint string, err error) {
+	account, err := mysql.OpenAccount(mysql.Config{Name: "main", DSN: own.URL(), Setting: "the nodes' configuration",
+		DialTimeout: dialWithin, QueryTimeout: statementWithin})
+	if err != nil {
+		return "", "", err
+	}
+	defer account.Close()
+
+	if name, err = account.CurrentUser(ctx); err != nil {
+		return "", "", err
+	}
+	fingerprint, err = account.Fingerprint(ctx)
+	return name, fingerprint, err
 }
 
 // outboxStatements returns the SQL that creates the outbox tables, and lets an account use them.
