@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -45,13 +46,21 @@ func hideKeysOfRange(r *api.ReconciliationRange) {
 	r.To = slices.Repeat(hidden, len(r.To))
 }
 
+// hasHiddenBound reports whether a range comes from a response in which it was hidden, as by an export.
+func hasHiddenBound(r *api.ReconciliationRange) bool {
+	isHidden := func(part json.RawMessage) bool { return string(part) == string(raw(text.Hidden)) }
+	return r != nil && slices.ContainsFunc(slices.Concat(r.From, r.To), isHidden)
+}
+
+var escapedCharacter = regexp.MustCompile(`\\.`)
+
 func hideKeysOfCleanup(x *api.Cleanup) {
 	x.Samples = nil
 
 	// A pattern without a wildcard is a key. The slice belongs to the state.
 	x.Patterns = slices.Clone(x.Patterns)
 	for i, pattern := range x.Patterns {
-		if !strings.ContainsAny(pattern, "*?[") {
+		if !strings.ContainsAny(escapedCharacter.ReplaceAllString(pattern, ""), "*?[") {
 			x.Patterns[i] = text.Hidden
 		}
 	}

@@ -122,6 +122,8 @@ func checkReconciliation(o *api.ReconciliationOptions) (fsm.ReconciliationOption
 		return out, invalid("body.fill_missing", "requires mode rewrite")
 	case o.Range != nil && len(o.Range.From) == 0 && len(o.Range.To) == 0:
 		return out, invalid("body.range", "requires from, to or both")
+	case hasHiddenBound(o.Range):
+		return out, invalid("body.range", "has a hidden key; read it with a token that may operate the cache")
 	case o.Orphans && (o.Range != nil || sampled):
 		return out, invalid("body.orphans", "cannot be combined with range or sample: the keys of rows that are left out would look like orphans")
 	}

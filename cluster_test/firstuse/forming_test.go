@@ -22,6 +22,7 @@ func TestFirstStart_NamesTheMissingNodeAndWhyItIsMissing(t *testing.T) {
 		u.await("quiesce status --stale", 0, "has not formed yet", "n3 at ", reason)
 		for command, code := range map[string]int{"quiesce why --timeout 1s": 0, "quiesce status --timeout 1s": 69, withCurl + "call /ui/": 0} {
 			u.await(command, code, reason)
+			u.want(command, code) // whichever node it has asked last
 			if out, _ := u.Try(t, command); strings.Contains(out, "recover") || strings.Contains(out, "0 of 0") {
 				t.Errorf("%s prints:\n%s", command, out)
 			}

@@ -99,7 +99,12 @@ func (c *cli) spelledOut(ctx context.Context, m api.Mapping) mapping.Spec {
 
 	// Once a named column of a parent is gone, every column invalidates, because it may have been renamed to any of them.
 	for i, parent := range spec.Parents {
-		if spec.Mode == mapping.Invalidate && c.lacksColumn(ctx, spec, parent) {
+		switch {
+		case !c.lacksColumn(ctx, spec, parent):
+		case spec.Mode != mapping.Invalidate: // its values have that column, so only a person can choose another
+			c.say("warning: cache " + m.Name + " names a column that " + parent.Table + " no longer has, so apply will refuse it; " +
+				"quiesce cache status " + m.Name + " says how to correct the cache")
+		default:
 			c.say("warning: cache " + m.Name + " names a column that " + parent.Table + " no longer has, so it is exported with all columns of that parent")
 			spec.Parents[i].Columns = nil
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/internal/explain"
 )
 
@@ -35,7 +36,10 @@ func (e *leaderless) Error() string {
 
 // withoutLeader explains an error by the number of nodes that answer, if none of them knows a leader.
 func (c *cli) withoutLeader(err error) error {
-	if !errors.Is(err, client.ErrUnavailable) || exitCodeOf(err) != exitUnavailable || err.Error() == "" {
+	// At the first start, a node with another key makes the access token look like that of another cluster.
+	isOtherCluster := errors.Is(err, token.ErrOtherCluster) && exitCodeOf(err) == exitForbidden
+	isUnavailable := errors.Is(err, client.ErrUnavailable) && exitCodeOf(err) == exitUnavailable
+	if !(isUnavailable || isOtherCluster) || err.Error() == "" {
 		return err
 	}
 
@@ -64,7 +68,7 @@ func (c *cli) withoutLeader(err error) error {
 		}
 	}
 
-	if best == nil {
+	if best == nil || isOtherCluster {
 		return whileForming(err, seen)
 	}
 	return advise(&leaderless{err, *best}, "%s", strings.ToLower(best.Next[:1])+best.Next[1:])
@@ -76,5 +80,5 @@ func whileForming(err error, seen []api.Cluster) error {
 	if at < 0 {
 		return err
 	}
-	return advise(&leaderless{err, explain.Cluster(seen[at])}, "quiesce why says what to do")
+	return advise(&leaderless{client.ErrUnavailable, explain.Cluster(seen[at])}, "quiesce why says what to do")
 }

@@ -84,7 +84,7 @@ func TestExplain_SaysWhatSinceWhenAndTheNextStep(t *testing.T) {
 		{Cache(api.Cache{Name: "m", State: api.CacheRepairing, Why: "Redis lost its data"}, []api.Reconciliation{running(api.ReconciliationProgress{})}),
 			"m is being repaired: Redis lost its data. [" + half + "]"},
 
-		{Reconciliation(running(api.ReconciliationProgress{Throttled: "threads_running 31 > 25"})), half + " [It is throttled because the servers are busy: threads_running 31 > 25.]"},
+		{Reconciliation(running(api.ReconciliationProgress{Throttled: "threads_running 31 > 25"})), half + " [It is throttled because MySQL runs more threads than reconcile.threads_running_max allows: threads_running 31 > 25.]"},
 		{Reconciliation(running(api.ReconciliationProgress{Waiting: "source_denied"})), half + " [MySQL refuses its account. > quiesce mapping grants -- -m]"},
 		{Reconciliation(running(api.ReconciliationProgress{Waiting: "unexpected_error"})), half + " [It is waiting: unexpected error. > Look at the leader's log.]"},
 		{Reconciliation(in(api.ReconciliationPaused, "")), half + " [It is paused. > quiesce reconciliation resume 4]"},
