@@ -14,7 +14,7 @@ func AllowStale(d time.Duration) TypedOption { return func(o *typedOptions) { o.
 
 // recall returns a remembered result that is still young enough.
 func (c *Cache) recall(req *request) (entry, bool) {
-	if req.allowStale == 0 {
+	if req.allowStale == 0 || !c.usesMemory() {
 		return entry{}, false
 	}
 

@@ -61,8 +61,11 @@ func (c *Cache) get(ctx context.Context, places []place) []answer {
 			return unanswered(len(places), errSlow)
 		}
 		if c.sharesRounds() {
-			answers = append(answers, c.share(ctx, part)...)
-			continue
+			shared := c.share(ctx, part)
+			if c.usesMemory() { // otherwise a hook has renamed the keys, perhaps for another caller
+				answers = append(answers, shared...)
+				continue
+			}
 		}
 		x := exchange{keys: keysOfPlaces(part), send: func(ctx context.Context) []answer { return c.getSome(ctx, part) }}
 		answers = append(answers, c.ask(ctx, x)...)
@@ -84,7 +87,7 @@ func (c *Cache) probe(p place) {
 
 func (c *Cache) getSome(ctx context.Context, places []place) []answer {
 	if len(places) == 1 && !c.cachesLocally {
-		return []answer{readValue(places[0].get(ctx, c.client))}
+		return []answer{c.answerOf(places[0], places[0].get(ctx, c.client))}
 	}
 	commands := make([]*redis.StringCmd, len(places))
 	c.pipelined(ctx, func(pipe redis.Pipeliner) error {
@@ -95,9 +98,17 @@ func (c *Cache) getSome(ctx context.Context, places []place) []answer {
 	})
 	answers := make([]answer, len(places))
 	for i, command := range commands {
-		answers[i] = readValue(command)
+		answers[i] = c.answerOf(places[i], command)
 	}
 	return answers
+}
+
+// answerOf returns the answer of a finished command, and notes if a hook has changed its key.
+func (c *Cache) answerOf(p place, command *redis.StringCmd) answer {
+	if command.Args()[1] != any(p.key) {
+		c.sawRenamedKey.Store(true)
+	}
+	return readValue(command)
 }
 
 func (p place) get(ctx context.Context, from redis.Cmdable) *redis.StringCmd {

@@ -62,6 +62,7 @@ type Cache struct {
 
 	fetchUsage    usage       // of the keys that have no template
 	lacksGetRange atomic.Bool // Redis refuses that command
+	sawRenamedKey atomic.Bool // see usesMemory
 
 	lastTook atomic.Int64 // the time.Duration of the last answer
 	probing  atomic.Bool

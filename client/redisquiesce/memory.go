@@ -39,6 +39,9 @@ type item struct {
 	isSettled bool      // see settleFor
 }
 
+// usesMemory is false once a hook of the client has changed the name of a key. The same name may then mean another key for each caller.
+func (c *Cache) usesMemory() bool { return c.memory != nil && !c.sawRenamedKey.Load() }
+
 func (c *Cache) openMemory() {
 	limit := uint64(c.o.memoryBytes)
 	c.memory = &memory{limit: limit, items: otter.Must(&otter.Options[itemKey, item]{

@@ -27,7 +27,7 @@ const (
 
 // read returns what Redis had in each place at some time after the call.
 func (c *Cache) read(ctx context.Context, l *lookup, places []place) []answer {
-	if c.memory == nil {
+	if !c.usesMemory() {
 		return c.getInTime(ctx, l, places)
 	}
 

@@ -13,10 +13,11 @@ import (
 // that has not been sent, so every answer is from after its call.
 //
 // A round gathers readers while the round before it is under way, but only for a moment. So rounds overlap if Redis is far away or a
-// connection hangs, and a single reader never waits. Each primary has its own lane of rounds, so one that hangs holds up no other.
+// connection hangs, and a single reader never waits. That moment grows with the number of overlapping rounds, which would otherwise take
+// all connections of the application's pool. Each primary has its own lane of rounds, so one that hangs holds up no other.
 
 const (
-	// gatherFor is how long after the round before it a round is sent at the latest.
+	// gatherFor is how long after the round before it a round is sent at the latest, if no other is under way.
 	gatherFor = 250 * time.Microsecond
 
 	// A round waits longer for one that is fetching the same large value, so that a burst of readers fetches that value at most twice.
@@ -27,10 +28,16 @@ const (
 type lane struct {
 	mu     sync.Mutex
 	latest *round            // nil once it has ended
+	open   int               // rounds that have not ended, except those for large values
 	large  map[string]*round // by the key of a value that may be large, the latest round that fetches it
 }
 
+// gatherTime grows with the square of the open rounds. So about five overlap at a distance of 40 ms. The caller holds lane.mu.
+func (l *lane) gatherTime() time.Duration { return gatherFor * time.Duration(l.open*l.open) }
+
 type round struct {
+	isForLarge bool
+
 	// Until the round is sent, these are guarded by lane.mu.
 	places []place
 	index  map[place]int
@@ -52,9 +59,9 @@ type seat struct {
 func (c *Cache) sharesRounds() bool {
 	switch c.client.(type) {
 	case *redis.Client:
-		return c.memory != nil
+		return c.usesMemory()
 	case *redis.ClusterClient:
-		return c.memory != nil && c.hasAnswered.Load()
+		return c.usesMemory() && c.hasAnswered.Load()
 	}
 	return false
 }
@@ -114,12 +121,13 @@ func (c *Cache) join(values context.Context, places []place, seats []seat) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	r, wait, isForLarge := l.latest, gatherFor, false
+	waitMax := c.o.answer / largeWaitPart
+	r, wait, isForLarge := l.latest, min(l.gatherTime(), waitMax), false
 	for i, p := range places {
 		switch fetching := l.large[p.key]; {
 		case seats[i].lane != l:
 		case p.mayBeLarge() && fetching != nil:
-			r, wait, isForLarge = fetching, c.o.answer/largeWaitPart, true
+			r, wait, isForLarge = fetching, waitMax, true
 		case p.size == sizeLarge && !isForLarge:
 			r, isForLarge = nil, true
 		}
@@ -127,9 +135,10 @@ func (c *Cache) join(values context.Context, places []place, seats []seat) {
 
 	if isOpen := r != nil && r.sentAt.IsZero() && len(r.places) <= pipelineMax; !isOpen {
 		before := r
-		r = &round{done: make(chan struct{}), index: map[place]int{}}
+		r = &round{isForLarge: isForLarge, done: make(chan struct{}), index: map[place]int{}}
 		if !isForLarge {
 			l.latest = r
+			l.open++
 		}
 		go c.send(values, l, r, places[0].key, gatherAfter(before, wait))
 	}
@@ -198,7 +207,9 @@ func (c *Cache) send(values context.Context, l *lane, r *round, key string, gath
 	answers := c.getSome(sending, r.places)
 
 	if inTime := silence.Stop(); inTime {
-		c.lastTook.Store(int64(time.Since(sentAt)))
+		if !r.isForLarge { // its time says nothing about the reads of small values
+			c.lastTook.Store(int64(time.Since(sentAt)))
+		}
 		c.noteAnswers(keysOfPlaces(r.places), answers)
 		l.end(r, answers)
 	}
@@ -214,6 +225,9 @@ func (l *lane) seal(r *round) time.Time {
 
 func (l *lane) end(r *round, answers []answer) {
 	l.mu.Lock()
+	if !r.isForLarge {
+		l.open--
+	}
 	if l.latest == r {
 		l.latest = nil
 	}

@@ -143,6 +143,26 @@ func TestRound_ThatHangsHoldsUpOnlyItsOwnReadersAndNoneForLonger(t *testing.T) {
 	})
 }
 
+func TestRound_LeavesMostOfThePoolToTheApplication(t *testing.T) {
+	withRounds(t, func(r *roundsRig) {
+		const poolOfTwoProcessors = 20
+		r.begin("old", nil, roundTrip, place{key: "a"}) // now the value is known to be small
+		r.readers.Wait()
+
+		mostOpen := 0
+		for range 400 {
+			r.begin("old", nil, roundTrip*3/2, place{key: "a"})
+			r.cache.lane.mu.Lock()
+			mostOpen = max(mostOpen, r.cache.lane.open)
+			r.cache.lane.mu.Unlock()
+			time.Sleep(gatherFor)
+		}
+		if mostOpen > poolOfTwoProcessors/2 {
+			r.Errorf("%d rounds were open at once, want at most %d", mostOpen, poolOfTwoProcessors/2)
+		}
+	})
+}
+
 func TestRound_ReadsNoPlaceBeforeTheFieldThatItFollows(t *testing.T) {
 	withRounds(t, func(r *roundsRig) {
 		r.begin("old", nil, roundTrip, place{key: "first"})
@@ -159,4 +179,45 @@ func TestPipelines_HoldManySmallPlacesAndFewOthers(t *testing.T) {
 			t.Errorf("1,000 places of size %d take %d pipelines, want %d", of, len(parts), want)
 		}
 	}
+}
+
+// tenantPrefixes is a hook that puts the tenant of a context before the key of a command, and answers with that key a round trip later.
+type tenantPrefixes struct{ distantRedis }
+
+type tenantKey struct{}
+
+func (*tenantPrefixes) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, command redis.Cmder) error {
+		command.Args()[1] = fmt.Sprint(ctx.Value(tenantKey{}), ":", command.Args()[1])
+		command.(*redis.StringCmd).SetVal(command.Args()[1].(string))
+		time.Sleep(roundTrip)
+		return nil
+	}
+}
+
+func TestRound_ServesNobodyIfAHookRenamesItsKeys(t *testing.T) {
+	t.Parallel()
+	rdb := redis.NewClient(&redis.Options{})
+	defer rdb.Close()
+	rdb.AddHook(&tenantPrefixes{})
+
+	synctest.Test(t, func(t *testing.T) {
+		cache, err := NewCache(rdb, InMemory(1<<20))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cache.Close()
+
+		var readers sync.WaitGroup
+		for _, tenant := range []string{"acme", "globex", "initech"} {
+			readers.Go(func() {
+				got := cache.read(context.WithValue(t.Context(), tenantKey{}, tenant), &lookup{}, []place{{key: "a"}})[0]
+				if string(got.value) != tenant+":a" {
+					t.Errorf("%s got the value of %q: %v", tenant, got.value, got.err)
+				}
+			})
+			synctest.Wait()
+		}
+		readers.Wait()
+	})
 }

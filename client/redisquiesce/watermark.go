@@ -150,5 +150,10 @@ func readClock(ctx context.Context, rdb redis.UniversalClient) clock {
 func (c *Cache) renamesKeys(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(context.WithValue(ctx, dispensableKey{}, true), watchTimeout)
 	defer cancel()
-	return errors.Is(readHash(ctx, c.client, api.WatermarksKey, "").err, errRenamed)
+
+	renames := errors.Is(readHash(ctx, c.client, api.WatermarksKey, "").err, errRenamed)
+	if renames {
+		c.sawRenamedKey.Store(true)
+	}
+	return renames
 }
