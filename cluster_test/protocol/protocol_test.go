@@ -275,7 +275,7 @@ func (m *model) restartRedis(w modelWorld) {
 }
 
 // TestProtocol_NoInterleavingEndsStale checks both modes, with and without invalidates of the writers, then with
-// expiry, then with a restart of Redis, then keys without guards, and then rows from the binary log.
+// expiry, then with a restart of Redis, then keys without guards, then rows from the binary log, and then a Redis Cluster.
 func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 	for name, r := range map[string]rules{
 		"write-through":                  {writeThrough: true},
@@ -319,6 +319,13 @@ func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 		}
 		t.Logf("%d states", states)
 	})
+	t.Run("timed epochs", func(t *testing.T) {
+		states, unguarded, wrong := exploreTimed(timedRules{})
+		if wrong || !unguarded {
+			t.Errorf("the key ends stale or goes back: %t; a value is written without a guard: %t", wrong, unguarded)
+		}
+		t.Logf("%d states", states)
+	})
 }
 
 // TestProtocol_EachRuleIsNeeded checks that some interleaving ends stale without the rule.
@@ -354,6 +361,19 @@ func TestProtocol_EachRuleIsNeeded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			if _, ends, stale := exploreEpochs(r); stale == 0 {
 				t.Errorf("none of %d ends is stale", ends)
+			}
+		})
+	}
+	for name, r := range map[string]timedRules{
+		"a batch proves that its node leads":        {noProof: true},
+		"the proof follows the read":                {proofBeforeRead: true},
+		"a timed epoch waits for stray writes":      {noWait: true},
+		"a failed write ends a timed epoch":         {keepEpoch: true},
+		"events keep their guards in a timed epoch": {soleEvents: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if states, _, wrong := exploreTimed(r); !wrong {
+				t.Errorf("none of %d states is wrong", states)
 			}
 		})
 	}
