@@ -22,10 +22,15 @@ import (
 // during one.
 func clustered(t testing.TB) (*world, *services.RedisCluster) {
 	t.Helper()
+	return clusteredWith(t, time.Minute)
+}
+
+func clusteredWith(t testing.TB, deadline time.Duration) (*world, *services.RedisCluster) {
+	t.Helper()
 	servers := services.Require(t)
 	w := newWorld(t, servers.MySQLDSN, servers.RedisAddr, servers.Prefix, 0)
 	cluster := services.OwnCluster(t)
-	target, err := rediscache.Open(rediscache.Config{Name: targetName, Kind: rediscache.Cluster, Addrs: cluster.Addrs, Deadline: time.Minute, GuardTTL: 4 * time.Minute})
+	target, err := rediscache.Open(rediscache.Config{Name: targetName, Kind: rediscache.Cluster, Addrs: cluster.Addrs, Deadline: deadline, GuardTTL: 4 * time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -190,6 +190,9 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 	if err := d.keepReadersForms(ctx, rendered, writes); err != nil {
 		return false, d.blameTarget(ctx, rendered, fmt.Errorf("%w: %w", errNothingSent, err))
 	}
+	if !d.mayWrite(ctx) {
+		return false, false
+	}
 	callCtx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
 	defer cancel()
 	d.applied = true

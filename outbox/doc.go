@@ -21,6 +21,8 @@
 //     write. (TestOrder_BatchOfARemovedMappingDoesNotOverwriteItsSuccessor, TestOrder_GuardsStayWhileAnEarlierReleaseMayWrite)
 //   - A row without an event is written only in an epoch; [Task.RemoveNow] needs none. It is remembered like a settlement, or returned to the caller.
 //     (TestDeliverNow_WritesAndRemovesWithoutEventsAndGuards, TestDeliverNow_LeavesRowsToTheLog)
+//   - A Redis Cluster gets a value only after the node has proved that it still leads. It gets one without a guard only when no stray write
+//     can arrive any more. (TestTimedEpoch_BeginsWhenNoStrayWriteCanArrive, TestTimedEpoch_FormerLeaderWritesNothing)
 //   - A row that was read before its batch began is written only if no delivery of it has ended since, and the epoch is still the
 //     same. Otherwise it is read again. (TestDeliverRead_WritesWhatWasReadUnlessSomethingNewerMayBeCached)
 //   - The same holds for an image, except that earlier images do not count. (TestDeliverImages_ReadsARowIfAnEarlierReadMayHaveBeenNewer)
@@ -53,7 +55,7 @@
 // # Time
 //
 // The times of next attempts are cluster time, because they outlive the leader. Breakers and timeouts use the local
-// monotonic clock. Nothing polls: the task sleeps until an event or a mapping changes, a batch ends, an attempt is due,
+// monotonic clock. Once an upgrade is finished, nothing polls: the task sleeps until an event or a mapping changes, a batch ends, an attempt is due,
 // or a breaker allows a probe.
 //
 // # Failure

@@ -19,6 +19,9 @@ const (
 	// batchPrompt is how fast the last batch of a mapping must have been for DeliverNow to try it, because the rows of all
 	// other mappings wait meanwhile.
 	batchPrompt = 100 * time.Millisecond
+	// keyPrompt is added to that for each key in a Redis Cluster, where it needs a call of its own. Otherwise the full batches of a
+	// bulk change would never be fast enough, and all of it would go through the log.
+	keyPrompt = 300 * time.Microsecond
 )
 
 // offer is one call of DeliverNow. Once it is sent, it belongs to the deciding goroutine.

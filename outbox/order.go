@@ -34,11 +34,13 @@ type ordering struct {
 	onlyEpochs bool               // every other writer of these keys uses epochs, and no batch of a former rule runs
 	readers    rediscache.Readers // who may depend on guards if the order does not
 	prefixes   []string           // of the keys that they read
+
+	strayBefore time.Time // see rediscache.Batch.EnterTimedEpoch
 }
 
 // orderingOf returns the ordering for a new batch of a lane. The caller must have called watchLevel.
 func (r *run) orderingOf(s *fsm.State, l *lane) ordering {
-	o := ordering{lastToken: s.Token(), onlyEpochs: r.allUseEpochs}
+	o := ordering{lastToken: s.Token(), onlyEpochs: r.allUseEpochs, strayBefore: r.strayBefore}
 	for running := range r.running {
 		// A batch of a former rule may have the same keys under other names of rows.
 		m, _ := s.Mapping(running.rule.name)
@@ -96,6 +98,10 @@ func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
 		return nil, err
 	}
 
+	d.isTimed = batch.HasTimedEpochs()
+	if d.isTimed {
+		batch.EnterTimedEpoch(d.ordering.strayBefore)
+	}
 	d.inEpoch = batch.InEpoch()
 	valid := d.hasValues() && batch.Backdate(d.readAt)
 	d.valuesTooOld = d.valuesTooOld || d.inEpoch && d.hasValues() && !valid
@@ -104,7 +110,11 @@ func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
 }
 
 // byEpoch reports whether the epoch orders the writes of the present round, so that they need no tokens of their own.
-func (d *delivery) byEpoch() bool { return d.ordering.sole && d.inEpoch }
+func (d *delivery) byEpoch() bool { return d.ordering.sole && d.mayOmitGuards() }
+
+// mayOmitGuards reports whether the present round may rely on its epoch. An event cannot rely on a timed one. If its write went astray
+// with the cluster's last token, the guard of its retry could not refuse it.
+func (d *delivery) mayOmitGuards() bool { return d.inEpoch && (d.offer != nil || !d.isTimed) }
 
 // guarded returns a write of an item with what orders it.
 func (d *delivery) guarded(it *item, write mapping.Write) rediscache.Guarded {
@@ -116,7 +126,7 @@ func (d *delivery) guarded(it *item, write mapping.Write) rediscache.Guarded {
 	guarded.Sole = d.offer != nil // an offered removal has no token of its own, so an equal token must not supersede it
 
 	onlyRemoves := !d.rule.mapping.NeedsRow() // removals may arrive in any order
-	orderedByEpoch := d.ordering.onlyEpochs && d.inEpoch
+	orderedByEpoch := d.ordering.onlyEpochs && d.mayOmitGuards()
 	if onlyRemoves || orderedByEpoch {
 		guarded.Readers = d.ordering.readers
 		guarded.Prefixes = d.ordering.prefixes

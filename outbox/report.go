@@ -23,6 +23,7 @@ type report struct {
 	offer    *offer // nil if the events are in the state; belongs to the deciding goroutine
 	ordering ordering
 	inEpoch  bool // its last round was
+	isTimed  bool // its target is a Redis Cluster, which has timed epochs
 	applied  bool // it has sent writes
 	items    []item
 	took     time.Duration
@@ -240,8 +241,13 @@ func (r *report) touched() []settlement {
 
 // prompt reports whether the batch suggests that the next one of its mapping can do without events.
 func (r *report) prompt() bool {
+	limit := batchPrompt
+	if r.isTimed {
+		limit = min(limit+time.Duration(len(r.events)*r.rule.mapping.KeyCount())*keyPrompt, offerWait)
+	}
+
 	isOrdered := r.inEpoch || r.rule.mapping.OnlyRemoves()
-	return isOrdered && r.sourceFault == nil && r.targetFault == nil && r.took < batchPrompt
+	return isOrdered && r.sourceFault == nil && r.targetFault == nil && r.took < limit
 }
 
 // rowBytes returns the size of the values in the rows of the batch.

@@ -40,6 +40,7 @@ type run struct {
 
 	allUseEpochs bool      // see watchLevel
 	olderSeenAt  time.Time // when the level was last too low for that
+	strayBefore  time.Time // every stray write had begun by then; zero if that is unknown
 
 	mu       sync.Mutex // guards the map, for Stats
 	circuits map[circuitName]*circuit
@@ -66,6 +67,11 @@ func (r *run) loop(ctx context.Context) error {
 	alarm := time.NewTimer(time.Hour)
 	defer alarm.Stop()
 	for ctx.Err() == nil {
+		var levelDue <-chan time.Time
+		if r.watchStrays() {
+			levelDue = time.After(levelPoll)
+		}
+
 		alarm.Stop()
 		if wait := r.dispatch(ctx, deliveries); wait != never {
 			alarm.Reset(wait)
@@ -77,6 +83,7 @@ func (r *run) loop(ctx context.Context) error {
 			r.forgetLanes()
 		case <-pauses:
 		case <-alarm.C:
+		case <-levelDue:
 		case o := <-r.offers:
 			r.offered = append(r.offered, o)
 		case done := <-r.finished:
@@ -165,6 +172,7 @@ func (r *run) conclude(done *report) {
 	done.lane.fitBytes(len(done.events), done.rowBytes())
 	done.settleTickets()
 	done.noteIncidents(r.servers.Incidents)
+	r.noteStrays(done)
 	r.timeline.note(done)
 	touched := done.touched()
 	r.ledger.release(done.events, touched, done.revision)

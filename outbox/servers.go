@@ -55,6 +55,8 @@ type Servers struct {
 	FullTargets map[string]rediscache.Deliverable
 	// Level returns the level of the log that all members have. If it is nil, every write leaves a guard.
 	Level func() int
+	// Leads returns nil if this node has led at some moment after the call began. If it is nil, every value in a Redis Cluster gets a guard.
+	Leads func(ctx context.Context) error
 	// Holds reports whether the events of a mapping must wait, because its keys may belong to another cache. It is called
 	// within Log.View, and may be nil.
 	Holds func(m fsm.Mapping) bool

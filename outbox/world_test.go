@@ -315,7 +315,7 @@ func (w *world) redis(t testing.TB, command string) string {
 	return strings.TrimRight(line, "\r\n")
 }
 
-// stepTarget lets a test act between the calls of a batch. It has no epochs, like a Redis Cluster; epoch_test.go tests those.
+// stepTarget lets a test act between the calls of a batch. It has no epochs; epoch_test.go tests those.
 type stepTarget struct {
 	outbox.Target
 	beforeApply func(ctx context.Context, writes []rediscache.Guarded)

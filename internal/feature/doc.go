@@ -32,6 +32,6 @@ const (
 	Level8 = 8
 
 	// Level9 adds rollouts that count instances, the release that an instance reports, the declared types of an adopted cache's
-	// keys, and findings that outlast a full history.
+	// keys, and findings that outlast a full history. Its leaders prove that they lead before they write values to a Redis Cluster.
 	Level9 = 9
 )

@@ -140,6 +140,7 @@ func (w *wiring) openClaims() {
 
 func (w *wiring) openDelivery() (err error) {
 	parts := w.servers.outboxServers(w.compiled, w.log.Level)
+	parts.Leads = w.log.Read
 	parts.Holds = w.claims.Holds
 	parts.Incidents = w.incidents
 

@@ -16,6 +16,7 @@ type Batch struct {
 	target *Target
 	layout *layout
 	parts  []*part // by the layout's nodes; nil for nodes without keys
+	timed  epoch   // see EnterTimedEpoch
 }
 
 // Guarded is one write with the token that orders it. Tokens start at 1.
@@ -115,23 +116,26 @@ func (l *layout) nodesOf(keys []string) ([]int, error) {
 	return nodes, nil
 }
 
-// InEpoch reports whether the batch belongs to an epoch. It does not in a Redis Cluster, after [Target.Begin], without
-// [Target.WriteAs], and if the account may not use markers.
-func (b *Batch) InEpoch() bool { return b.layout.owner == nil && b.parts[0].epoch.id != "" }
+// InEpoch reports whether the batch belongs to an epoch. It does not after [Target.Begin], without [Target.WriteAs], and if the
+// account may not use markers. In a Redis Cluster, only [Batch.EnterTimedEpoch] decides that.
+func (b *Batch) InEpoch() bool { return b.epoch().id != "" }
 
 // Backdate reports whether the batch may write rows that were read after readAt, although that is before its Begin. It may if that
 // was recently, and its epoch had begun by then. The deadline then counts from readAt, and no key is written that was invalidated
 // since. The caller must know that this process has not written the keys since, either.
 func (b *Batch) Backdate(readAt time.Time) bool {
-	if !b.InEpoch() {
+	isTooOld := func(p *part) bool {
+		return p != nil && p.began.Sub(readAt) > b.target.config.Deadline/backdatedPerDeadline
+	}
+	if !b.InEpoch() || !readAt.After(b.epoch().since) || slices.ContainsFunc(b.parts, isTooOld) {
 		return false
 	}
-	p := b.parts[0]
-	age := p.began.Sub(readAt)
-	if !readAt.After(p.epoch.since) || age > b.target.config.Deadline/backdatedPerDeadline {
-		return false
+
+	for _, p := range b.parts {
+		if p != nil {
+			p.backdated = max(p.began.Sub(readAt), 0)
+		}
 	}
-	p.backdated = max(age, 0)
 	return true
 }
 
@@ -153,7 +157,7 @@ func (b *Batch) Apply(ctx context.Context, writes []Guarded) ([]Outcome, error) 
 		p.shorten(open, writes, own, guards)
 
 		err := p.eval(ctx, "apply", b.target.apply, open)
-		p.settledSole = len(writes) > 0 && writes[0].Sole && b.InEpoch()
+		p.settledSole = len(writes) > 0 && writes[0].Sole && p.epoch.id != ""
 		for _, call := range calls {
 			for i, outcome := range call.outcomes {
 				outcomes[own.index(call.first+i)] = outcome

@@ -30,7 +30,7 @@
 //	R10 A write of a batch in an epoch is refused once another epoch has begun. One begins when another process writes, after a
 //	   write without an answer, and when the server has lost it. So a [Guarded.Sole] write needs no guard.
 //	   (TestEpoch_WriteThatBeganBeforeAnotherWritersIsRefused, TestEpoch_EndsWithAWriteWithoutAnAnswer,
-//	   TestEpoch_ThatRedisHasLostIsNeverResumed)
+//	   TestEpoch_ThatRedisHasLostIsNeverResumed) In a Redis Cluster, R3 refuses those writes instead: see timed.go.
 //	R11 A server that is out of memory only refuses to add keys. Those that exist are still rewritten and removed.
 //	   (TestBatch_OutOfMemoryStopsOnlyTheAddingOfKeys)
 //	R12 R2, R3 and R10 also hold for rows that were read before the Begin of a batch, if [Batch.Backdate] has accepted their time.

@@ -45,7 +45,7 @@ redis.call('HSET', KEYS[1], 'e', ARGV[1], 't', ARGV[2], 's', now)
 return 1
 `)
 
-// epochKey returns "" if the target has no epochs. In a Redis Cluster, a script can use the keys of only one slot.
+// epochKey returns "" if the target has no epochs, or only timed ones.
 func (t *Target) epochKey() string {
 	writer := t.writerName()
 	if writer == "" || t.config.Kind == Cluster {
@@ -57,8 +57,8 @@ func (t *Target) epochKey() string {
 // WhyWithoutEpochs returns why the batches of the target belong to no epoch, or "" if they do. It does not wait for the server.
 func (t *Target) WhyWithoutEpochs() string {
 	switch {
-	case t.config.Kind == Cluster:
-		return "its target is a Redis Cluster"
+	case t.epochs.awaited.Load():
+		return "its target is a Redis Cluster, and the leader is new, a write has just failed, or an upgrade is not finished"
 	case t.epochs.denied.Load():
 		return "the account of its target may not use the keys " + markerPrefix + "*"
 	}
@@ -80,7 +80,8 @@ type epochs struct {
 	lastToken uint64
 	deniedAt  time.Time
 
-	denied atomic.Bool // the last attempt to enter one was
+	denied  atomic.Bool // the last attempt to enter one was
+	awaited atomic.Bool // the last attempt to enter a timed one came too early
 }
 
 // present returns the id of the present epoch. usable is false if the account was denied recently.

@@ -15,7 +15,7 @@ import (
 // a call on defining functions that it does not need. The usual writes therefore take two shortcuts, with the same guards and the same
 // outcomes. (TestSingle_AgreesWithTheGeneralScript)
 
-// singleSource sets a string or removes a key. It knows nothing of epochs, confirmations or a lack of memory.
+// singleSource sets a string or removes a key. It knows nothing of an epoch's key, confirmations or a lack of memory.
 //
 //go:embed single.lua
 var singleSource string
@@ -48,18 +48,16 @@ func shortCommand(header []any, guarded *Guarded, guards string) []any {
 	write := &guarded.Write
 	var op, detail, last any
 	switch {
-	case write.Op == mapping.OpDel && guarded.Sole:
-		op, detail, last = "remove", &write.Only, header[argGuardRule]
 	case write.Op == mapping.OpDel:
 		op, detail, last = "del", &write.Only, header[argGuardRule]
-	case write.Op == mapping.OpSet && !guarded.Sole && guards == guardAll:
+	case write.Op == mapping.OpSet && guards == guardAll:
 		op, detail, last = scriptOp(write), &write.TTLMillis, write.Value
 	default:
 		return nil
 	}
 
 	return []any{"evalsha", &singleScript.sha, 2, &write.Key, &write.Guard, header[argBegin], header[argDeadline], header[argNotBefore],
-		header[argGuardTTL], header[argWriter], &guarded.Token, op, detail, last}
+		header[argGuardTTL], header[argWriter], &guarded.Token, op, detail, last, &guarded.Sole}
 }
 
 // settleAbsent gives an outcome to the removals for which neither a key nor a guard exists, as for most delayed invalidations. The

@@ -5,9 +5,9 @@ local time = call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 if now > deadline + 0 or now < notBefore + 0 then return -2 end
 
--- A removal has the rule for new guards as its last argument; see guardsFor. Unlike del, remove is not superseded by an equal token.
-local sole = op == 'remove'
-local guardRule = (sole or op == 'del') and ARGV[9]
+-- A removal has the rule for new guards in place of a value; see guardsFor. A sole write is not superseded by an equal token.
+local sole = ARGV[10] == '1'
+local guardRule = op == 'del' and ARGV[9]
 local state = redis.pcall('HMGET', guard, 't', 'b', 'l', 'x', 'c')
 if state.err then return string.find(state.err, 'WRONGTYPE', 1, true) and -4 or state end
 local last = state[1]
@@ -29,8 +29,9 @@ elseif kind ~= 'none' then
 end
 
 local hasGuard = last or state[2] or state[3]
-if not hasGuard and (guardRule == 'none' or (guardRule == 'cached' and kind == 'none')) then return applied end
+local needsGuard = not sole or op == 'del'
+if not hasGuard and (not needsGuard or guardRule == 'none' or (guardRule == 'cached' and kind == 'none')) then return applied end
 if writer == '' and not state[5] or state[5] == writer then call('HSET', guard, 't', token) else call('HSET', guard, 't', token, 'c', writer) end
 if state[3] or state[4] then call('HDEL', guard, 'l', 'x') end
-call('PEXPIRE', guard, guardTTL)
+if needsGuard then call('PEXPIRE', guard, guardTTL) end
 return applied

@@ -58,13 +58,14 @@ return state`
 
 func randomCall(random *rand.Rand) (general *call, short []any) {
 	write := Guarded{Token: anyOf[uint64](random, 9, 10, 11, 1<<53+1), Write: mapping.Write{Key: "k", Guard: "g", Op: mapping.OpDel}}
+	write.Sole = anyOf(random, false, true)
 	guards := guardAll
 	switch random.IntN(3) {
 	case 0:
 		write.Write.Op, write.Write.Value = mapping.OpSet, []byte(anyOf(random, "new", guardNone)) // a value is never a rule
 		write.Write.TTLMillis, write.Write.Replace = anyOf[int64](random, 0, 3e6), anyOf(random, false, true)
 	default:
-		write.Sole, guards = anyOf(random, false, true), anyOf(random, guardAll, guardCached, guardNone)
+		guards = anyOf(random, guardAll, guardCached, guardNone)
 		write.Write.Only = anyOf(random, "", "string", "hash")
 	}
 
