@@ -437,6 +437,13 @@ func (c *RedisCluster) BeginMigration(key string, to int) {
 	c.Primaries[from].Do("CLUSTER", "SETSLOT", slot, "MIGRATING", c.Primaries[to].ID())
 }
 
+// Rejoin starts the replica of a primary again, which may be its killed predecessor, and waits until every node reports it.
+func (c *RedisCluster) Rejoin(primary int) {
+	c.t.Helper()
+	c.Replicas[primary].Start()
+	c.awaitAgreement()
+}
+
 // Failover makes the replica of a primary take over, and waits until every node reports that. If the primary is alive,
 // it takes part in the failover.
 func (c *RedisCluster) Failover(primary int) {

@@ -33,8 +33,6 @@ const (
 	rereadEvery = 20 * time.Millisecond
 	disturbMin  = 500 * time.Millisecond
 	disturbMax  = 2 * time.Second
-
-	imagesMetric = `quiesce_cache_rows_total{from="binlog",mapping="` + counters + `"} `
 )
 
 // Counters describes what the keys of the counters have held.
@@ -134,11 +132,16 @@ func (r *run) holdBinlog() string {
 // noteImages looks how many rows the leader has taken from the binary log.
 func (r *run) noteImages() {
 	leader, _ := r.leader()
-	answer, _ := r.world.c.Send(r.t.Context(), leader, harness.Request{Method: http.MethodGet, Path: "/metrics"}) // a later look will do
-	_, rest, _ := strings.Cut(string(answer.Body), imagesMetric)
+	r.fromBinlog = max(r.fromBinlog, r.world.imagesOf(leader, counters))
+}
+
+// imagesOf returns how many rows of a cache a node has taken from the binary log.
+func (w *world) imagesOf(node *harness.Node, cache string) int {
+	answer, _ := w.c.Send(w.t.Context(), node, harness.Request{Method: http.MethodGet, Path: "/metrics"}) // a later look will do
+	_, rest, _ := strings.Cut(string(answer.Body), `quiesce_cache_rows_total{from="binlog",mapping="`+cache+`"} `)
 	var rows float64
 	_, _ = fmt.Sscan(rest, &rows) // a new leader has none yet
-	r.fromBinlog = max(r.fromBinlog, int(rows))
+	return int(rows)
 }
 
 // takeCount notes a command that writes a counter.

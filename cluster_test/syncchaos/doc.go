@@ -40,6 +40,12 @@
 //	S13 No strict read misses a write that ReadYourWrites has answered while Redis was running.
 //	S14 No read after a true barrier is stale. One process has InMemory, and one of its caches a slow connection.
 //
+// [RunOnRedisCluster] has three primaries with their replicas. It reshards, interrupts a migration, kills, freezes and flushes primaries,
+// promotes a lagging replica, and freezes the leader in a batch. Each fault begins while the leader writes without guards:
+//
+//	S15 No read after a true barrier is stale, unless Redis has lost data. After each fault, every key becomes equal to its row, and
+//	    nobody asks for a repair.
+//
 // # How a power cut is simulated
 //
 // A killed process loses nothing that it has passed to the operating system. So a power cut of Redis is a kill after

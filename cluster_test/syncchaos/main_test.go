@@ -91,6 +91,7 @@ func TestSyncChaos_LongRun(t *testing.T) {
 	t.Run("ages", func(t *testing.T) { ages = syncchaos.RunAges(t, options(t, seed, duration)) })
 	t.Run("deliveries", func(t *testing.T) { last = syncchaos.Run(t, options(t, seed, duration)) })
 	last.Ages = ages
+	t.Run("redis-cluster", func(t *testing.T) { last.RedisCluster = syncchaos.RunOnRedisCluster(t, options(t, seed, duration)) })
 }
 
 func options(t *testing.T, seed uint64, duration time.Duration) syncchaos.Options {

@@ -42,7 +42,8 @@ type Report struct {
 	Controls                   map[string]int `json:"controls"`
 	Barriers                   Barriers       `json:"barriers"`
 	Adopted                    Adopted        `json:"adopted"`
-	Ages                       Ages           `json:"ages,omitzero"` // the caller adds the result of RunAges
+	Ages                       Ages           `json:"ages,omitzero"`          // the caller adds the result of RunAges
+	RedisCluster               ClusterReport  `json:"redis_cluster,omitzero"` // and that of RunOnRedisCluster
 }
 
 // run is the state of one run.
