@@ -20,6 +20,9 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
+// timedEpochAfter is how long a new leader writes guards to a Redis Cluster, and a second more.
+const timedEpochAfter = 21 * time.Second
+
 // targetTurn is a backfill, an update of all rows and their invalidation, on one Redis or on three primaries.
 type targetTurn struct {
 	*bench
@@ -35,7 +38,7 @@ func (b *bench) measureRedisCluster(t harness.T) {
 		t.Fatal(err)
 	}
 
-	b.Text("\n%d rows\tseconds until a true barrier\tCPU seconds of Redis\tof the nodes\tMB in Redis afterwards", b.rows)
+	b.Text("\n%d rows\tseconds until a true barrier\tCPU seconds of Redis\tof the nodes\tof MySQL\tMB in Redis afterwards", b.rows)
 	for _, way := range []struct {
 		name, node string
 		isCluster  bool
@@ -75,6 +78,9 @@ func (b *bench) startTargetTurn(t harness.T, name, node string, isCluster bool) 
 	}
 
 	x.nodes = b.startNodes(t, options)
+	if isCluster {
+		_ = load.Wait(t.Context(), timedEpochAfter) // the turn notices if the context has ended
+	}
 	return x
 }
 
@@ -141,10 +147,12 @@ func (x *targetTurn) measure(step string, work func() (time.Duration, error)) er
 
 	name := x.name + "_" + step
 	stop := x.nodes.profile(name)
-	ofRedis, ofNodes := system.StartWatch(pids...), system.StartWatch(x.nodes.pids...)
+	mysqlPID, _ := x.servers.PIDs()
+	ofRedis, ofNodes, ofMySQL := system.StartWatch(pids...), system.StartWatch(x.nodes.pids...), system.StartWatch(mysqlPID)
 	took, err := work()
 	redisCPU, redisErr := ofRedis.Used()
 	nodesCPU, nodesErr := ofNodes.Used()
+	mysqlCPU, mysqlErr := ofMySQL.Used()
 	stop()
 
 	megabytes := 0.0
@@ -155,8 +163,10 @@ func (x *targetTurn) measure(step string, work func() (time.Duration, error)) er
 
 	x.Figures[name+"_s"], x.Figures[name+"_mb"] = took.Seconds(), megabytes
 	x.Figures[name+"_redis_s"], x.Figures[name+"_cpu_s"] = redisCPU.Seconds(), nodesCPU.Seconds()
-	x.Text("%s\t%.1f\t%.1f\t%.1f\t%.0f", strings.ReplaceAll(name, "_", " "), took.Seconds(), redisCPU.Seconds(), nodesCPU.Seconds(), megabytes)
-	return errors.Join(err, redisErr, nodesErr)
+	x.Figures[name+"_mysql_s"] = mysqlCPU.Seconds()
+	x.Text("%s\t%.1f\t%.1f\t%.1f\t%.1f\t%.0f", strings.ReplaceAll(name, "_", " "), took.Seconds(), redisCPU.Seconds(), nodesCPU.Seconds(),
+		mysqlCPU.Seconds(), megabytes)
+	return errors.Join(err, redisErr, nodesErr, mysqlErr)
 }
 
 // expect returns an error unless the keys of a number of rows contain a text.
