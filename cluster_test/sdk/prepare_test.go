@@ -33,6 +33,15 @@ func (w txWorld) ended(what string, rows, fences, events, prepared int) {
 	}
 }
 
+func TestTxWith_MakesATransactionReadOnly(t *testing.T) {
+	t.Parallel()
+	w := newTxWorld(t)
+	err := w.db.Tx(t.Context(), w.insert(1), client.TxWith(sql.TxOptions{ReadOnly: true}))
+	if err == nil || !strings.Contains(err.Error(), "READ ONLY") || w.rows("TRUE") != 0 {
+		t.Errorf("got %v and %d rows, want MySQL's refusal of a write and no row", err, w.rows("TRUE"))
+	}
+}
+
 func TestInTx_CommitsAndSubmits(t *testing.T) {
 	t.Parallel()
 	w := newTxWorld(t)

@@ -34,18 +34,19 @@ func TestTask_ReportsACacheThatIsNotInStepForLongerThanTheLag(t *testing.T) {
 
 func TestTeller_ReportsEachCauseOfAnIncidentOnce(t *testing.T) {
 	t.Parallel()
-	teller := newTeller(&Task{cfg: Default()}, Hook{})
+	hook := newReceiver(t, "")
+	teller := newTeller(&Task{cfg: Default(), log: newMemory(t), client: hook.Client()}, Hook{URL: hook.URL})
 	orders := subject{Cache, "orders"}
 
-	var heard []string
 	for cause := range strings.FieldsSeq("closed closed full closed full denied loading busy") {
 		now := Notice{Kind: Cache, State: Firing, Mapping: "orders", LagMs: 3_600_000, Incident: &api.Incident{Cause: cause}}
-		for _, n := range teller.news(map[subject]Notice{orders: now}) {
-			heard = append(heard, n.Incident.Cause)
-			teller.told[orders] = teller.told[orders].with(n)
-		}
+		teller.tell(t.Context(), teller.news(map[subject]Notice{orders: now}))
 	}
 
+	var heard []string
+	for _, n := range hook.all() {
+		heard = append(heard, n.Incident.Cause)
+	}
 	if got, want := strings.Join(heard, " "), "closed full denied loading"; got != want {
 		t.Errorf("the hook has heard %q, want %q", got, want)
 	}
