@@ -57,7 +57,7 @@ The mapping file may leave out source and target, see docs/mappings.md. quiesce 
 version.
 
 Values are equal if they mean the same: true and 1, 10.5 and "10.50", 2024-03-31T02:30:00Z and a DATETIME.
-Fields that the mapping does not name are ignored. See docs/reconcile.md. --exact compares bytes.
+Fields that the mapping does not name are ignored. See docs/reference.md. --exact compares bytes.
 
 A difference counts if row and key have not changed, and still differ after --confirm. Choose a longer time than
 your slowest program needs from its commit to its write into the cache.
