@@ -232,8 +232,13 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 		p.part.Shards = tables.Involved(whole, p.part.Shards)
 	}
 	p.source = limitedSource{p.source, p.config.limitOf(&p.limits.sources, record.Source)}
+	reads := limitIn(&p.limits.values, record.Target, p.config.ReconciliationsMax)
+	if measured := parts.Measured[record.Target]; measured != nil {
+		parts.Measured = map[string]rediscache.Measurable{record.Target: limitedMeasure{measured, reads}} // parts is a copy
+	}
 	reading := parts.forComparer(record, p.mapping)
 	reading.Source = p.source
+	reading.Target = limitedTarget{p.target, reads}
 	reading.Fill = p.logged.Fill
 	if p.logged.Mode == fsm.ReconciliationDryRun { // it adds nothing, and reports all that is absent
 		reading.NoRoom = nil

@@ -8,13 +8,15 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // The reconciliation of a small table spends nearly all of its time waiting, for round trips and for its confirmation. So all running
-// reconciliations begin at once, and [Config].ReconciliationsMax limits their load in two ways:
+// reconciliations begin at once, and [Config].ReconciliationsMax limits their load in three ways:
 //
 //   - Only that many go on beyond their first chunk of rows, or their first part of keys. The oldest ones have the turn.
 //   - All together have only as many reads under way on one server as that many would have, with their two lanes each.
+//   - Only that many read values from one target at once. Redis counts its unsent responses as used memory, and would evict keys for them.
 
 // turnPoll is how often a waiting reconciliation checks whether it has the turn.
 const turnPoll = 50 * time.Millisecond
@@ -52,6 +54,7 @@ func (p *reconciliation) endTurn() { p.progress.wantsTurn.Store(false) }
 // serverLimits has limits for each server by its name, so that one which hangs does not hold up the reconciliations of the others.
 type serverLimits struct {
 	sources, targets sync.Map // of readLimit
+	values           sync.Map // of readLimit, by target
 	adding           sync.Map // of *rate.Limiter, by target; see paceAdding
 }
 
@@ -59,7 +62,11 @@ type serverLimits struct {
 type readLimit chan struct{}
 
 func (c Config) limitOf(servers *sync.Map, name string) readLimit {
-	limit, _ := servers.LoadOrStore(name, make(readLimit, c.ReconciliationsMax*int(lanes)))
+	return limitIn(servers, name, c.ReconciliationsMax*int(lanes))
+}
+
+func limitIn(servers *sync.Map, name string, reads int) readLimit {
+	limit, _ := servers.LoadOrStore(name, make(readLimit, reads))
 	return limit.(readLimit)
 }
 
@@ -102,4 +109,32 @@ func (s limitedSource) EstimateRows(ctx context.Context, m *mapping.Mapping, par
 		return err
 	})
 	return rows, err
+}
+
+// limitedTarget is a target whose reads of values are limited.
+type limitedTarget struct {
+	Target
+	limit readLimit
+}
+
+func (t limitedTarget) Read(ctx context.Context, requests []rediscache.KeyRequest) (values []mapping.Actual, err error) {
+	err = t.limit.run(ctx, func() error {
+		values, err = t.Target.Read(ctx, requests)
+		return err
+	})
+	return values, err
+}
+
+// limitedMeasure is a target whose questions about its memory are limited, because each takes a connection.
+type limitedMeasure struct {
+	target rediscache.Measurable
+	limit  readLimit
+}
+
+func (m limitedMeasure) Identity(ctx context.Context) (identity rediscache.Identity, err error) {
+	err = m.limit.run(ctx, func() error {
+		identity, err = m.target.Identity(ctx)
+		return err
+	})
+	return identity, err
 }

@@ -26,16 +26,19 @@ func TestTask_ConfirmationsOverlapWhileReadsStayLimited(t *testing.T) {
 			ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, ConfirmMs: confirmMs}})
 	}
 
-	var reading atomic.Int64
-	slowRead := func(context.Context, int) error {
-		defer reading.Add(-1)
-		if got := reading.Add(1); got > 2 {
-			t.Errorf("%d reads are under way, want at most 2", got)
+	slowReads := func(server string, most int64) func(context.Context, int) error {
+		var reading atomic.Int64
+		return func(context.Context, int) error {
+			defer reading.Add(-1)
+			if got := reading.Add(1); got > most {
+				t.Errorf("%d reads of %s are under way, want at most %d", got, server, most)
+			}
+			time.Sleep(20 * time.Millisecond)
+			return nil
 		}
-		time.Sleep(20 * time.Millisecond)
-		return nil
 	}
-	task := w.task(w.hookSource(&hookedSource{onChunk: slowRead, onRows: slowRead}))
+	ofMySQL := slowReads("MySQL", 2)
+	task := w.task(w.hookSource(&hookedSource{onChunk: ofMySQL, onRows: ofMySQL}), w.hookTarget(&hookedTarget{before: slowReads("Redis", 1)}))
 	defer w.lead(task)()
 
 	harness.Until(t, "all reconciliations await their confirmations", func() bool {

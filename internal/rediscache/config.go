@@ -19,6 +19,7 @@ const (
 	addrsMax     = 64   // sentinels, or initial nodes of a cluster
 	mastersMax   = 1000 // of a cluster; Redis recommends no more
 	poolConnsMax = 16   // of one server
+	idleConnsMax = 8    // so that a burst leaves the others to the applications
 )
 
 const (

@@ -227,6 +227,7 @@ func clientOptions(config Config, addr string) *redis.Options {
 		ContextTimeoutEnabled:    true,
 		PoolSize:                 poolConnsMax,
 		MaxActiveConns:           poolConnsMax,
+		MaxIdleConns:             idleConnsMax,
 		PoolTimeout:              poolTimeout,
 		ConnMaxIdleTime:          idleTimeout,
 		PipelinePoolSize:         -1,

@@ -22,9 +22,6 @@ const (
 	existingScanMax = time.Second // for which Redis is scanned
 
 	existingAtOnce = 10 // values that are in memory together
-
-	// Each scan takes a connection from the deliveries, and more of them would each see fewer keys in their time.
-	existingScansMax = 4
 )
 
 // existing reads some of the keys that Redis has already and that a mapping would write or remove, and describes them in
@@ -50,7 +47,7 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 		}
 	}
 
-	keys, err := m.scanSome(ctx, rule, target, explaining, setup)
+	keys, err := scanSome(ctx, rule, target, explaining, setup)
 	setup.ScanDenied = rediscache.LacksRight(err)
 	if err != nil && !setup.ScanDenied {
 		return err
@@ -124,15 +121,9 @@ func (m Mappings) writersOf(target string) (rules []*mapping.Mapping) {
 
 // scanSome returns keys that a mapping would write or remove, from a short scan. It notes in the setup whether anybody but
 // the present mappings uses keys of that form.
-func (m Mappings) scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, present []*mapping.Mapping,
+func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, present []*mapping.Mapping,
 	setup *api.MappingSetup,
 ) (keys []string, err error) {
-	limit := m.scans[rule.Spec().Target]
-	if err := limit.Acquire(ctx, 1); err != nil {
-		return nil, err
-	}
-	defer limit.Release(1)
-
 	scanner := rediscache.Scanner{Target: target, Strides: true}
 	defer scanner.Close()
 	unexplained := func(key string) bool {

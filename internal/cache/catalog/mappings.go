@@ -46,7 +46,8 @@ type Mappings struct {
 	compiled   *mapping.Cache
 	tables     *TableChecks // nil: nobody checks whether a table has changed
 	surveys    *adopt.Surveyor
-	scans      map[string]*semaphore.Weighted // by target
+
+	targetChecks map[string]*semaphore.Weighted // see enterTarget
 }
 
 // NewMappings returns the mappings of a log. tables may be nil.
@@ -54,11 +55,11 @@ func NewMappings(servers Servers, log leader.Store, compiled *mapping.Cache, tab
 	if servers.Shards == nil {
 		servers.Shards = &shard.Reader{Servers: servers.Sources, Log: log}
 	}
-	scans := map[string]*semaphore.Weighted{}
+	targetChecks := map[string]*semaphore.Weighted{}
 	for target := range servers.Targets {
-		scans[target] = semaphore.NewWeighted(existingScansMax)
+		targetChecks[target] = semaphore.NewWeighted(targetChecksMax)
 	}
-	return Mappings{servers: servers, log: log, compiled: compiled, tables: tables, surveys: &adopt.Surveyor{}, scans: scans}
+	return Mappings{servers: servers, log: log, compiled: compiled, tables: tables, surveys: &adopt.Surveyor{}, targetChecks: targetChecks}
 }
 
 // Checked is what the replicated state stores about a mapping besides its name.
@@ -157,6 +158,13 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 		m.inspectNeighbours(name, found)
 	}
 	found.Findings = append(found.Findings, keyLengthFindings(spec, found.Columns)...)
+
+	leave, err := m.enterTarget(ctx, spec.Target)
+	if err != nil {
+		return nil, edgeError(err)
+	}
+	defer leave()
+
 	id, err := m.servers.Targets[spec.Target].Identity(ctx)
 	if err == nil && found.Mapping != nil {
 		found.Findings = append(found.Findings, m.claimFindings(ctx, name, found.Mapping)...)

@@ -47,6 +47,12 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 		out.NoOutboxTable = outbox != nil && outbox.LacksTable(ctx)
 	}
 
+	leave, err := m.enterTarget(ctx, spec.Target)
+	if err != nil {
+		return nil, edgeError(err)
+	}
+	defer leave()
+
 	key := rule.Key(slices.Repeat([]string{"0"}, len(rule.KeyColumns())))
 	id, err := target.Identity(ctx)
 	if err == nil {
