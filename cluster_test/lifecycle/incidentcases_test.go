@@ -46,7 +46,7 @@ func incidents() []incident {
 		{name: "the binlog account has another password", server: "source", says: wrongPassword, quotes: "1045", cause: newPassword("quiesce_binlog")},
 		{name: "the outbox account has another password", server: "source", says: wrongPassword, quotes: "1045", cause: newPassword("quiesce_outbox"),
 			way: api.WayTrigger},
-		{name: "the password has expired", server: "source", says: "expired", cause: expirePassword},
+		{name: "the password has expired", server: "source", says: "has expired; set a new one", cause: expirePassword},
 		{name: "failed logins have blocked the account", server: "source", says: "blocked after too many failed logins", cause: blockAccount},
 		{name: "the outbox table is locked", server: "source", says: "lock on the table quiesce_outbox", cause: lockOutbox},
 		{name: "SELECT is revoked", server: "source", says: "denies the account a privilege", quotes: "SELECT command denied", everyDay: true,
