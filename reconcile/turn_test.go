@@ -38,7 +38,10 @@ func TestTask_ConfirmationsOverlapWhileReadsStayLimited(t *testing.T) {
 		}
 	}
 	ofMySQL := slowReads("MySQL", 2)
-	task := w.task(w.hookSource(&hookedSource{onChunk: ofMySQL, onRows: ofMySQL}), w.hookTarget(&hookedTarget{before: slowReads("Redis", 1)}))
+	task := w.task(func(p *Parts) {
+		w.hookSource(&hookedSource{onChunk: ofMySQL, onRows: ofMySQL})(p)
+		w.hookTarget(&hookedTarget{before: slowReads("Redis", 1)})(p)
+	})
 	defer w.lead(task)()
 
 	harness.Until(t, "all reconciliations await their confirmations", func() bool {
