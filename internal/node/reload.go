@@ -100,9 +100,9 @@ func (n *Node) replaceWork(cfg config.Config) (err error) {
 }
 
 func (n *Node) assign(w *work) {
-	handover := &reach.Task{Cluster: taskLog{n.replica}, Prober: n.prober, PortWithin: n.replica.PortWithin(),
+	leadershipTransfer := &reach.Task{Cluster: taskLog{n.replica}, Prober: n.prober, PortWithin: n.replica.PortWithin(),
 		Accepted: n.accepted.Load, Logger: n.log}
-	n.replica.Assign(append(w.tasks, handover), w.servers.sourceServers(), w.servers.targetServers())
+	n.replica.Assign(append(w.tasks, leadershipTransfer), w.servers.sourceServers(), w.servers.targetServers())
 }
 
 // warnOfStranded logs the mappings whose source or target this node lacks.

@@ -9,7 +9,7 @@
 // # Invariants
 //
 //	H1  The leadership moves only to a node that does better: see [Survey.Better] and H5.
-//	H2  A node that has handed over is not chosen again during its rest, which doubles with each further handover.
+//	H2  A node that has handed over is not chosen again during its rest, which doubles with each further transfer.
 //	H3  While the leader reaches its servers, the other nodes connect to them only to compare their identities, or when a person asks.
 //	H4  The leadership does not move to a node that means another server by the same name, and leaves one that differs from most.
 //	H5  The leadership leaves a slow disk only for a much faster one, on a node that reaches the same servers.
@@ -28,7 +28,7 @@
 // ones in a row between them. On a node that is short of processor time, they must take a second each. The leadership then
 // moves to a node that appends four times as fast, and reaches the same servers.
 //
-// A node that has handed over is not chosen again for 30 seconds. That time doubles with each handover, up to 16 minutes, so
+// A node that has handed over is not chosen again for 30 seconds. That time doubles with each transfer, up to 16 minutes, so
 // that a fault cannot keep the leadership moving.
 //
 // The nodes ask their sources and targets who they are, whenever a node starts and every ten minutes. A node that means

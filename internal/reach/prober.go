@@ -19,7 +19,7 @@ const (
 
 	restMin    = 30 * time.Second
 	restMax    = 16 * time.Minute
-	restForget = time.Hour // without a handover, after which the next rest is the shortest again
+	restForget = time.Hour // without a transfer of the leadership, after which the next rest is the shortest again
 )
 
 // Prober answers questions for one node. Its methods may be called concurrently.
