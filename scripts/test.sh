@@ -34,7 +34,7 @@ usage() {
 usage: scripts/test.sh [--full | --extras | --stores] [GO-TEST-ARGUMENT...]
        scripts/test.sh --long SUITE [OPTION...]
 
-  (neither)  format, vet, a test of each promise with real nodes, and all other quick tests, on one kind of database
+  (neither)  format, a test of each promise with real nodes, and all other quick tests, on one kind of database
   --full     the slow tests too, in stages, with the race detector, on MariaDB and MySQL
   --extras   the benchmarks' code, the framework examples, and the binaries of the releases between the oldest and the newest
   --stores   only tests in which the server matters, on more servers; the last line is JSON
@@ -285,7 +285,7 @@ names_packages() {
 
 run_quick_tests() {
 	local packages=() code=0
-	step "vet, build and test"
+	step "build and test"
 	if ! names_packages "$@"; then
 		mapfile -t packages < <("$GO" list -e "${SLOWEST[@]}" ./... ./client/...)
 		[[ " $* " =~ $NAMES_TESTS ]] || export QUIESCE_TEST_TIER=quick
@@ -327,7 +327,8 @@ run_stages() {
 }
 
 # go test cannot see the servers and programs on which a result depends, so -count=1 keeps it from using a cached one.
-go_test() { print_events "$GO" test -json -count=1 -p $PACKAGES_AT_ONCE -vet=all -shuffle=on "$@"; }
+# scripts/lint.sh vets the code.
+go_test() { print_events "$GO" test -json -count=1 -p $PACKAGES_AT_ONCE -vet=off -shuffle=on "$@"; }
 
 # print_events COMMAND... runs a command that writes the events of go test -json, and keeps them for tell_results.
 print_events() {

@@ -61,25 +61,25 @@ func requireNoHarm(t *testing.T, h *harm) {
 	}
 }
 
-// This is the short form, which judges only the counts.
+// This test judges only the counts. Without --full it plays a few events, each of another kind.
 func TestOrdinaryDay_DoesNoHarm(t *testing.T) {
 	t.Parallel()
-	playShortDay(t, false)
+	playShortDay(t, func(e event) bool { return e.quick || (tier.IsFull() && !e.slow) })
 }
 
 func TestOrdinaryDay_MaintenanceNeedsNoPerson(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
-	playShortDay(t, true)
+	playShortDay(t, func(e event) bool { return e.slow })
 }
 
-func playShortDay(t *testing.T, slow bool) {
+func playShortDay(t *testing.T, isChosen func(event) bool) {
 	order := tier.Seed()
 	t.Log("the seed is", order)
 
 	d := newDay(newWorld(t, shortDay))
 	for _, e := range shuffledEvents(rand.New(rand.NewPCG(order, 0))) {
-		if e.slow == slow {
+		if isChosen(e) {
 			requireNoHarm(t, d.judge(e))
 		}
 	}

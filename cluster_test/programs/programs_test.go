@@ -17,6 +17,7 @@ const (
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestPrograms_OfThePresentSourcesBuild(t *testing.T) {
+	tier.BuildStep(t)
 	tier.Full(t)
 	t.Parallel()
 	for _, folder := range []string{
@@ -29,6 +30,7 @@ func TestPrograms_OfThePresentSourcesBuild(t *testing.T) {
 }
 
 func TestPrograms_OfTheOldestAndTheNewestReleaseBuild(t *testing.T) {
+	tier.BuildStep(t)
 	tier.Full(t)
 	t.Parallel()
 	buildReleases(t, "51764f6", harness.LastRelease)
@@ -36,6 +38,7 @@ func TestPrograms_OfTheOldestAndTheNewestReleaseBuild(t *testing.T) {
 }
 
 func TestPrograms_OfOtherProjectsAreFetched(t *testing.T) {
+	tier.BuildStep(t)
 	tier.Full(t)
 	t.Parallel()
 	services.Client(t)
@@ -49,6 +52,7 @@ func TestPrograms_OfOtherProjectsAreFetched(t *testing.T) {
 }
 
 func TestPrograms_OfTheOtherReleasesAndTheExamplesBuild(t *testing.T) {
+	tier.BuildStep(t)
 	tier.Extra(t)
 	harness.Build(t, "", "cmd/node")
 	harness.Build(t, "", "cmd/quiesce")

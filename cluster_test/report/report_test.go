@@ -23,7 +23,7 @@ func TestReport_CountsEveryTestAndShowsEveryFailure(t *testing.T) {
 
 	total := newSummary()
 	readEvents(bytes.NewReader(events), total.add)
-	const want = "1 passed, 5 failed, 3 skipped (scripts/test.sh --full runs 1; make nightly runs 1; -v shows what is missing for 1)"
+	const want = "1 passed, 6 failed, 3 skipped (scripts/test.sh --full runs 1; make nightly runs 1; -v shows what is missing for 1)"
 	if got := total.lastLine(); got != want {
 		t.Errorf("the last line is %q, want %q", got, want)
 	}

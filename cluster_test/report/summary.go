@@ -19,6 +19,7 @@ const slowestShown = 10
 // outcome is the result of a top-level test. A test that runs on several servers counts once.
 type outcome struct {
 	passed, failed bool
+	isBuildStep    bool
 	runBy          string // the command that runs a skipped test, if its tier is the reason
 }
 
@@ -44,13 +45,17 @@ func (s *summary) add(e event) {
 	}
 	s.measure(e)
 	id := e.topLevel()
-	if e.Test != id.name || !e.isResult() && e.Key != tier.RunByAttribute {
+	concernsOutcome := e.isResult() || e.Key == tier.RunByAttribute || e.Key == tier.BuildStepAttribute
+	if e.Test != id.name || !concernsOutcome {
 		return
 	}
 	result := cmp.Or(s.outcomes[id], &outcome{})
 	result.passed = result.passed || e.Action == "pass"
 	result.failed = result.failed || e.Action == "fail"
-	result.runBy = cmp.Or(e.Value, result.runBy)
+	result.isBuildStep = result.isBuildStep || e.Key == tier.BuildStepAttribute
+	if e.Key == tier.RunByAttribute {
+		result.runBy = e.Value
+	}
 	s.outcomes[id] = result
 }
 
@@ -102,6 +107,7 @@ func (s *summary) lastLine() string {
 		switch {
 		case result.failed:
 			failed++
+		case result.isBuildStep:
 		case result.passed:
 			passed++
 		default:

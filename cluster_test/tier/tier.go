@@ -14,6 +14,9 @@ const envTier = "QUIESCE_TEST_TIER"
 // RunByAttribute is the attribute in the output of go test that names the command which runs a skipped test.
 const RunByAttribute = "run-by"
 
+// BuildStepAttribute marks a function that go test runs, but that only prepares the tests.
+const BuildStepAttribute = "build-step"
+
 // T is a test, or a program that acts like one.
 type T interface{ Name() string }
 
@@ -31,7 +34,7 @@ func Full(t testing.TB) {
 	if !strings.HasSuffix(callersCaller(), "."+t.Name()) {
 		t.Fatal("call tier.Full in the test itself, and not in a helper or a subtest")
 	}
-	if !isFull() {
+	if !IsFull() {
 		skip(t, "slow, or judged by the clock", "scripts/test.sh --full")
 	}
 }
@@ -43,7 +46,7 @@ func Extra(t testing.TB) {
 	if !strings.HasSuffix(callersCaller(), "."+t.Name()) {
 		t.Fatal("call tier.Extra in the test itself, and not in a helper or a subtest")
 	}
-	if !isFull() || os.Getenv(envTier) == "full" {
+	if !IsFull() || os.Getenv(envTier) == "full" {
 		skip(t, "compiles much other code, and is part of make extras", "make nightly")
 	}
 }
@@ -55,18 +58,22 @@ func Long(t testing.TB) {
 	}
 }
 
+// BuildStep keeps a function that only builds or fetches programs out of the count of tests, unless it fails. Call it first.
+func BuildStep(t testing.TB) { t.Attr(BuildStepAttribute, "true") }
+
 // IsLong reports whether the long tier was asked for.
 func IsLong() bool { return os.Getenv(envTier) == "long" }
 
 // Seed returns the seed for a randomized test. It is the same in each run unless all tests are to run.
 func Seed() uint64 {
-	if isFull() {
+	if IsFull() {
 		return rand.Uint64()
 	}
 	return 1
 }
 
-func isFull() bool { return !testing.Short() && os.Getenv(envTier) != "quick" }
+// IsFull reports whether the slow tests are to run. A test with a short form plays it if they are not.
+func IsFull() bool { return !testing.Short() && os.Getenv(envTier) != "quick" }
 
 func skip(t testing.TB, reason, command string) {
 	t.Attr(RunByAttribute, command)

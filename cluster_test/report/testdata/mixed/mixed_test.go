@@ -25,3 +25,10 @@ func helper(t *testing.T) { tier.Full(t) }
 func TestHidesASubtest(t *testing.T) {
 	t.Run("part", func(t *testing.T) { tier.Full(t) })
 }
+
+func TestBuilds(t *testing.T) { tier.BuildStep(t) }
+
+func TestFailsToBuild(t *testing.T) {
+	tier.BuildStep(t)
+	t.Error("the compiler has failed")
+}
