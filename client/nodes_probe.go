@@ -190,5 +190,5 @@ func (n *nodes) mayReconnect() bool {
 
 func timedOut(err error) bool {
 	var failed net.Error
-	return errors.Is(err, errSilent) || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &failed) && failed.Timeout()
+	return errors.Is(err, errSilent) || errors.Is(err, context.DeadlineExceeded) || (errors.As(err, &failed) && failed.Timeout())
 }

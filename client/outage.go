@@ -180,7 +180,7 @@ func (c *Client) doUnlessAway(ctx context.Context, r call) error {
 // outlasts reports whether a call that waits until its context ends should go on after an error.
 func (c *Client) outlasts(err error) bool {
 	var refused *Error
-	lasting := errors.Is(err, ErrConfig) || errors.As(err, &refused) && refused.lasting
+	lasting := errors.Is(err, ErrConfig) || (errors.As(err, &refused) && refused.lasting)
 	closed := errors.Is(err, ErrClosed) || c.life.Err() != nil
 	return unanswered(err) && !lasting && !closed
 }

@@ -101,7 +101,8 @@ func (c *checker) judge(err error, sinceStart time.Duration) {
 		c.failures = 0
 	default:
 		c.failures++
-		if c.failures < checkFailures || !a.isReady.Load() && sinceStart < checkQuietFor || time.Since(c.said) < checkSaidEvery {
+		isStarting := !a.isReady.Load() && sinceStart < checkQuietFor
+		if c.failures < checkFailures || isStarting || time.Since(c.said) < checkSaidEvery {
 			return
 		}
 

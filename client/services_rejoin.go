@@ -31,7 +31,7 @@ func (m *member) lapse() {
 	if m.lease != nil {
 		m.lease.end(ErrSessionGone)
 	}
-	if m.state == api.StatePaused || m.state == api.StateQueued && m.drain != nil {
+	if m.state == api.StatePaused || (m.state == api.StateQueued && m.drain != nil) {
 		m.carried = m.state
 	}
 	m.lease, m.known = nil, false
@@ -100,7 +100,8 @@ func (m *member) awaitLease(ctx context.Context) bool {
 		m.mu.Lock()
 		l, changed, coming := m.lease, m.changed, !m.fenced && !m.leaving
 		m.mu.Unlock()
-		if !coming || l != nil && l.err() == nil {
+		hasLiveLease := l != nil && l.err() == nil
+		if !coming || hasLiveLease {
 			return coming
 		}
 		select {

@@ -73,7 +73,7 @@ func (c PutCache) apply(s *cachesync) Result {
 	if keepsMiss {
 		m.Miss = old.Miss
 	}
-	if keepsMiss || c.Adopt && !m.Adopted {
+	if keepsMiss || (c.Adopt && !m.Adopted) {
 		m.Adopted = m.Adopted || c.Adopt
 		s.mappings.set(m.Name, m)
 	}
@@ -105,7 +105,7 @@ func (c PutCache) apply(s *cachesync) Result {
 		}
 		if old, needed := s.needs.get(need.Mapping); needed && !old.FillOptions.RowsOnly { // its cause still counts
 			need.Cause, need.FillOptions.RowsOnly = old.Cause, false
-			need.Routine = need.Routine && old.Routine || old.Dropped
+			need.Routine = (need.Routine && old.Routine) || old.Dropped
 			need.Dropped = old.Dropped
 			need.KeepsRows = old.KeepsRows && c.Options.RowsOnly
 		}

@@ -152,7 +152,8 @@ func (s *cachesync) keepComparison(end FinishReconciliation) {
 	if !p.Orphans && m.Compared != nil {
 		c.OrphansLeft, c.OrphansUnseen = m.Compared.OrphansLeft, m.Compared.OrphansUnseen
 	}
-	if blind && (p.Cause != "" || m.Miss != nil && m.Miss.Orphans) {
+	mayHaveOrphans := p.Cause != "" || (m.Miss != nil && m.Miss.Orphans)
+	if blind && mayHaveOrphans {
 		c.OrphansUnseen = true
 	}
 
@@ -177,7 +178,7 @@ func (s *cachesync) isOnlyRecord(p Reconciliation) bool {
 
 func (s *cachesync) miss(mapping, cause string, orphans bool) {
 	m, known := s.mappings.get(mapping)
-	miss := Miss{Cause: cause, Token: s.counters.Token, Orphans: orphans || m.Miss != nil && m.Miss.Orphans}
+	miss := Miss{Cause: cause, Token: s.counters.Token, Orphans: orphans || (m.Miss != nil && m.Miss.Orphans)}
 	if known && (m.Miss == nil || *m.Miss != miss) {
 		m.Miss = &miss
 		s.mappings.set(mapping, m)

@@ -68,7 +68,8 @@ func (s *cachesync) settleRepeat(e Event, wanted bool) {
 	row := RowRef{Mapping: e.Mapping, PK: e.PK}
 	old, known := s.repeats.get(row.key())
 	repeated := known && old.Token == e.Token
-	if e.Drop || wanted && repeated && old.Step != RepeatLast {
+	hasStepsLeft := wanted && repeated && old.Step != RepeatLast
+	if e.Drop || hasStepsLeft {
 		return
 	}
 	if known {

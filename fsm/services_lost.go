@@ -104,7 +104,7 @@ func (s *services) mayStillRun(service string) (lost []Instance) {
 
 // missed reports whether the service still lacks a lost instance.
 func (s *services) missed(service Service, v Instance) bool {
-	return v.AwaitedUntil != 0 || v.Abandoned && s.missing(service) > 0
+	return v.AwaitedUntil != 0 || (v.Abandoned && s.missing(service) > 0)
 }
 
 // addLost adds the lost instances to a step that begins, behind the live ones.

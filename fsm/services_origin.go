@@ -25,8 +25,11 @@ func (c ReportConnections) reduced(level int) Command {
 }
 
 func (c ReportConnections) validIssuers() bool {
-	return len(c.Issuers) == 0 || len(c.Issuers) == len(c.Connections) &&
-		!slices.ContainsFunc(c.Issuers, func(issuer string) bool { return len(issuer) > issuerBytesMax })
+	if len(c.Issuers) == 0 {
+		return true
+	}
+	isTooLong := func(issuer string) bool { return len(issuer) > issuerBytesMax }
+	return len(c.Issuers) == len(c.Connections) && !slices.ContainsFunc(c.Issuers, isTooLong)
 }
 
 // origins returns the origins of the report. An id that the instance has reported before keeps its time, because a pool

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// progress is what a step of a restart remembers, because the present instances do not show it.
+// progress holds the facts about a step of a restart that the present instances do not show.
 type progress struct {
 	tallies
 	Failed   []uint64       `cbor:"30,keyasint,omitempty" json:",omitempty"` // incarnations that have counted as a failure
@@ -80,7 +80,7 @@ func (g *progress) equal(other *progress) bool {
 		slices.Equal(g.Overtaken, other.Overtaken)
 }
 
-// member is what the rules need to know about a live instance.
+// member describes a live instance, as far as the rules need it.
 type member struct {
 	id, name string
 	started  uint64
@@ -254,7 +254,7 @@ func (r restartRun) countNew(c *census, v *Instance, m member) {
 	}
 
 	isObserved := v.Counted && m.started <= r.LastCanary
-	c.isCanaryInterrupted = c.isCanaryInterrupted || isObserved && !m.isAvailable
+	c.isCanaryInterrupted = c.isCanaryInterrupted || (isObserved && !m.isAvailable)
 }
 
 // hasLasted reports whether an instance that is not ready has run for min_ready_ms.

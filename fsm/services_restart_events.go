@@ -213,7 +213,7 @@ func (r restartRun) noteNewEnd(v Instance) {
 	// Once the release has proved itself, a SIGTERM may be a scale-down. If it is none, the wanted number still misses the instance.
 	c := r.takeCensus()
 	isNeeded := c.proven < max(r.Due, r.CanarySize)
-	mayBeScaleDown := v.removed() || v.signalled() && v.Counted && r.p.Stage == StageWaves
+	mayBeScaleDown := v.removed() || (v.signalled() && v.Counted && r.p.Stage == StageWaves)
 	if mayBeScaleDown && c.proven < r.Due {
 		r.forgetDue(v)
 	}

@@ -75,7 +75,7 @@ func (r restartRun) showTargets(c census) {
 			r.showSuccessor(t)
 		}
 
-		isAwaited := t.State == TargetWaiting || t.State == TargetPending && t.lost()
+		isAwaited := t.State == TargetWaiting || (t.State == TargetPending && t.lost())
 		if isAwaited && t.Successor == "" {
 			vacant = append(vacant, t)
 		}
@@ -196,7 +196,10 @@ func (r restartRun) showFailure(v Instance) {
 	}
 
 	for _, fits := range []func(RolloutTarget) bool{
-		func(t RolloutTarget) bool { return t.Successor == v.ID || t.Name == v.Name && t.State == TargetWaiting },
+		func(t RolloutTarget) bool {
+			awaitsSameName := t.Name == v.Name && t.State == TargetWaiting
+			return t.Successor == v.ID || awaitsSameName
+		},
 		func(t RolloutTarget) bool { return t.State == TargetWaiting && t.Successor == "" && !v.Served },
 	} {
 		if i := slices.IndexFunc(r.step.Targets, fits); i >= 0 {
@@ -210,7 +213,7 @@ func (r restartRun) showFailure(v Instance) {
 func (r restartRun) showMissing(n int, why string) {
 	for i := range r.step.Targets {
 		t := &r.step.Targets[i]
-		isAwaited := t.State == TargetWaiting || t.State == TargetPending && t.lost()
+		isAwaited := t.State == TargetWaiting || (t.State == TargetPending && t.lost())
 		if n == 0 || !isAwaited || t.Successor != "" {
 			continue
 		}

@@ -17,7 +17,8 @@ func (s *Server) servePage(w http.ResponseWriter, r *http.Request) bool {
 		w.WriteHeader(http.StatusSeeOther)
 		return true
 	}
-	if s.cfg.Page == nil || r.URL.Path != pagePath && !strings.HasPrefix(r.URL.Path, pagePath+"/") {
+	isForPage := r.URL.Path == pagePath || strings.HasPrefix(r.URL.Path, pagePath+"/")
+	if s.cfg.Page == nil || !isForPage {
 		return false
 	}
 

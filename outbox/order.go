@@ -104,7 +104,7 @@ func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
 	}
 	d.inEpoch = batch.InEpoch()
 	valid := d.hasValues() && batch.Backdate(d.readAt)
-	d.valuesTooOld = d.valuesTooOld || d.inEpoch && d.hasValues() && !valid
+	d.valuesTooOld = d.valuesTooOld || (d.inEpoch && d.hasValues() && !valid)
 	d.takeValues(valid)
 	return batch, nil
 }
@@ -114,7 +114,10 @@ func (d *delivery) byEpoch() bool { return d.ordering.sole && d.mayOmitGuards() 
 
 // mayOmitGuards reports whether the present round may rely on its epoch. An event cannot rely on a timed one. If its write went astray
 // with the cluster's last token, the guard of its retry could not refuse it.
-func (d *delivery) mayOmitGuards() bool { return d.inEpoch && (d.offer != nil || !d.isTimed) }
+func (d *delivery) mayOmitGuards() bool {
+	isEventInTimedEpoch := d.offer == nil && d.isTimed
+	return d.inEpoch && !isEventInTimedEpoch
+}
 
 // guarded returns a write of an item with what orders it.
 func (d *delivery) guarded(it *item, write mapping.Write) rediscache.Guarded {

@@ -23,7 +23,11 @@ const (
 // goes to MySQL, so the cluster limits the reconciliations that it begins itself. The rate follows the keys that were
 // found and not the size of the table, because a cache may hold only a few of the rows.
 func (p *reconciliation) removalRate() int {
-	if p.removals == nil || !p.needed() || p.logged.Mode != fsm.ReconciliationInvalidate && !p.mapping.Foreign() {
+	if p.removals == nil || !p.needed() {
+		return 0
+	}
+	removesKeys := p.logged.Mode == fsm.ReconciliationInvalidate || p.mapping.Foreign()
+	if !removesKeys {
 		return 0
 	}
 	return int(min(max(p.logged.Counts.Repaired/removalGrowth, removalsPerSecondMin), uint64(p.config.RemovalsPerSecond)))

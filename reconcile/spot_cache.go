@@ -79,7 +79,8 @@ func (c *spotCache) follow(now spotRecord) {
 	was := c.record
 	c.record = now
 
-	if now.Index != was.Index || was.Residue != nil && now.Residue == nil {
+	lostResidue := was.Residue != nil && now.Residue == nil
+	if now.Index != was.Index || lostResidue {
 		c.queue.Comparer = c.task.valueComparer(now.Mapping) // it does not retry, so that one cache does not hold up the others
 	}
 	usable := c.queue.Comparer != nil
@@ -104,7 +105,7 @@ func (c *spotCache) follow(now spotRecord) {
 	if compared || time.Since(c.exampleLoggedAt) > time.Minute { // the log drops the example while a node is of an earlier release
 		c.exampleLogged = now.Spotted != nil
 	}
-	if wasSuspended && !c.suspended || compared {
+	if (wasSuspended && !c.suspended) || compared {
 		c.repairing = false
 	}
 
@@ -276,13 +277,13 @@ func (c *spotCache) publish() {
 
 		wrong := example != nil || c.repairing || c.isWrong()
 		keepsValue := !c.untrackedAt.IsZero() && c.example != nil && example != nil && example.Class == spot.ClassOrphan
-		if example != nil && !keepsValue || !wrong {
+		if (example != nil && !keepsValue) || !wrong {
 			c.example = example
 		}
 
 		r := &c.shared.report
 		r.Wrong = wrong
-		r.Repairing = c.repairing || wrong && !c.isWrong()
+		r.Repairing = c.repairing || (wrong && !c.isWrong())
 		r.Example = c.example
 		r.NotComparable, r.NotComparablePK = c.notComparable, c.notComparablePK
 		if decided {

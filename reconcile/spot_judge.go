@@ -183,7 +183,7 @@ func (c *spotCache) confirm(s *spotSuspect, seen *compare.Reading) {
 		s.repaired, s.since = false, time.Now()
 		if !seen.Orphan {
 			c.confirmedAt = append(c.confirmedAt[max(0, len(c.confirmedAt)-spotSingles):], time.Now())
-			c.wanted = c.wanted || !c.hasManyDifferences() && c.untrackedAt.IsZero() // to learn whether it is the only one
+			c.wanted = c.wanted || (!c.hasManyDifferences() && c.untrackedAt.IsZero()) // to learn whether it is the only one
 		}
 		c.task.spots.locked(func() { c.shared.count(0, 1) })
 	}
@@ -248,7 +248,7 @@ func (c *spotCache) suspendUntilReconciled() {
 // logExample keeps an example in the state for as long as a difference is left, so that the next leader knows of it.
 func (c *spotCache) logExample(ctx context.Context) error {
 	wrong := c.isWrong()
-	if wrong == c.exampleLogged || wrong && c.example == nil {
+	if wrong == c.exampleLogged || (wrong && c.example == nil) {
 		return nil
 	}
 

@@ -68,7 +68,8 @@ type cover struct {
 
 // newBound returns nil if the age is not to be bounded.
 func (c *Cache) newBound(template string, o typedOptions) *bound {
-	if c.disabled || o.maxStale == 0 || c.app == nil && !o.boundAsked {
+	isStandalone := c.app == nil && !o.boundAsked
+	if c.disabled || o.maxStale == 0 || isStandalone {
 		return nil
 	}
 	fresh := &bound{cache: c, template: template, dependsOn: o.dependsOn, maxStale: o.maxStale, strict: o.strict, createdAt: time.Now()}

@@ -121,7 +121,8 @@ func (c *Cache) assign(ctx context.Context, batch []*lookup, own *job) (tasks []
 	}
 
 	for _, j := range jobs {
-		if j.callers == 0 || limited && (j.deadline.IsZero() || deadline.Before(j.deadline)) {
+		hasEarlierDeadline := limited && (j.deadline.IsZero() || deadline.Before(j.deadline))
+		if j.callers == 0 || hasEarlierDeadline {
 			j.deadline = deadline
 		}
 		j.callers++

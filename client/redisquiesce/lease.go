@@ -127,7 +127,7 @@ func (j *job) lease(ctx context.Context, isFirst bool) (mayHaveArrived bool) {
 				t.needsPrimary = a.n == 1 || t.after > 0 || t.isUnguarded() || t.waiter.lastServed != ""
 			case a.err != nil, t.waiter.isStarving(time.Since(j.began), t.usage.loadTime()):
 				t.next = stepLoadDirectly
-				j.redisSilent = j.redisSilent || isFirst && isSilence(a.err)
+				j.redisSilent = j.redisSilent || (isFirst && isSilence(a.err))
 			}
 		}
 		c.runMany(ended, unneeded)

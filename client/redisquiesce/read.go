@@ -302,7 +302,7 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 		return joined.running.Load().explain(context.Cause(ctx))
 	}
 
-	r.redisSilent = r.redisSilent || isOwner && t.job.redisSilent
+	r.redisSilent = r.redisSilent || (isOwner && t.job.redisSilent)
 	if !mayServe(&t.result, l, isOwner) {
 		l.keptPolls = t.waiter.lastPollAfter(l.calledAt)
 		return nil
@@ -316,6 +316,6 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 		r.lateHits++
 	}
 	l.served = &e
-	r.hasVerdict = r.hasVerdict || t.result.err != nil && !e.outage
+	r.hasVerdict = r.hasVerdict || (t.result.err != nil && !e.outage)
 	return t.result.err
 }

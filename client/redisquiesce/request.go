@@ -94,7 +94,7 @@ func (req *request) mayOutliveCaller() bool { return req.isTyped() }
 // key may need the next one.
 func (req *request) keysLoadedIn(d time.Duration) int {
 	each := req.usage.loadTime()
-	if each == 0 || req.isTyped() && req.typed.recursive.Load() {
+	if each == 0 || (req.isTyped() && req.typed.recursive.Load()) {
 		return 1
 	}
 	return int(max(1, min(d/each, pipelineMax)))

@@ -122,12 +122,15 @@ func (c *Cache) join(values context.Context, places []place, seats []seat) {
 	defer l.mu.Unlock()
 
 	waitMax := c.o.answer / largeWaitPart
-	r, wait, isForLarge := l.latest, min(l.gatherTime(), waitMax), false
+	wait := min(l.gatherTime(), waitMax)
+	r := l.latest
+	isForLarge := false
 	for i, p := range places {
 		switch fetching := l.large[p.key]; {
 		case seats[i].lane != l:
 		case p.mayBeLarge() && fetching != nil:
-			r, wait, isForLarge = fetching, waitMax, true
+			r, wait = fetching, waitMax
+			isForLarge = true
 		case p.size == sizeLarge && !isForLarge:
 			r, isForLarge = nil, true
 		}

@@ -165,7 +165,8 @@ func (s *scope) isOutage(err error) bool {
 	// If none of the loader's reads was visible, nothing shows that they have succeeded.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.innerOutage || !s.statements.HasQueried() && !s.readsCaches
+	hasVisibleReads := s.statements.HasQueried() || s.readsCaches
+	return s.innerOutage || !hasVisibleReads
 }
 
 var (
@@ -312,5 +313,5 @@ func (s *scope) inherit(c *Cache, req *request, e entry, err error) {
 }
 
 func (c *Cache) sharesClientWith(other *Cache) bool {
-	return c == other || isKey(c.client) && c.client == other.client
+	return c == other || (isKey(c.client) && c.client == other.client)
 }

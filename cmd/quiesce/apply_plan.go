@@ -156,7 +156,7 @@ func (p *filePlan) fault(place string, err error) {
 
 // noteFile adds to a change that its entry gets another file, and refuses one that belongs to a file which was not given.
 func (p *filePlan) noteFile(c *change, entry appfile.Entry, present string) {
-	changes := len(c.Notes) > 0 || c.cache != nil && !c.cache.plan.Unchanged
+	changes := len(c.Notes) > 0 || (c.cache != nil && !c.cache.plan.Unchanged)
 	switch {
 	case entry.File == present || !p.notesFiles:
 	case entry.File == "" && !changes: // as in the export of several files

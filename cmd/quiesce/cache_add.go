@@ -406,7 +406,7 @@ func (a *addition) proveTriggers(ctx context.Context) (err error) {
 // findFormerTriggers finds the triggers of a cache that moves to another way. If it has moved already, they are looked
 // for only with a DSN at hand: the last run may have ended before it dropped them.
 func (a *addition) findFormerTriggers(ctx context.Context) (err error) {
-	if a.old == nil || !a.hasTriggers(ctx, a.name) && !a.hasDSN(a.asked.dsn) {
+	if a.old == nil || (!a.hasTriggers(ctx, a.name) && !a.hasDSN(a.asked.dsn)) {
 		return nil
 	}
 	if err := a.openOwnSchema(ctx); err != nil {
@@ -426,7 +426,7 @@ func (c *cli) hasTriggers(ctx context.Context, name string) bool {
 		return cache.Way == api.WayTrigger
 	}
 	spec, err := c.declaredSpec(ctx, name)
-	return err != nil || spec != nil && spec.Way == mapping.WayTrigger
+	return err != nil || (spec != nil && spec.Way == mapping.WayTrigger)
 }
 
 func (a *addition) describe() {

@@ -45,10 +45,11 @@ See docs/adopt.md for the promise and its assumptions.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			asked.given = cmd.Flags().Changed
 			onlyLooks := len(asked.keys)+len(asked.prefixes) == 0
+			hasZoneForTable := asked.given("zone") && len(args) > 0
 			switch {
 			case len(args) == 0 && (!onlyLooks || name != ""):
 				return usage("--key, --prefix and --name need a table, as in quiesce cache adopt products --key 'product:{id}'")
-			case onlyLooks && (asked.given("ignore-changes") || asked.given("exclude") || asked.given("zone") && len(args) > 0):
+			case onlyLooks && (asked.given("ignore-changes") || asked.given("exclude") || hasZoneForTable):
 				return usage("--ignore-changes, --exclude and --zone need --key or --prefix; for a cache that exists, pass them to quiesce cache add NAME")
 			case onlyLooks && asked.given("keep"):
 				return usage("--keep needs --key; for a cache that exists, pass it to quiesce cache add NAME")

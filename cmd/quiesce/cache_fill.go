@@ -145,7 +145,8 @@ func spottedOrphan(cache api.Cache) bool {
 // keepsOrphans reports whether a cache is not current because its last comparison has left keys that only a person can have removed.
 func keepsOrphans(cache api.Cache) bool {
 	compared := cache.Reason == api.CacheKeysDiffer && cache.State == api.CacheDifferent && (cache.Example == nil || spottedOrphan(cache))
-	return compared && cache.CurrentAgeMs == nil || cache.Reason == api.CacheOrphansUnseen
+	leftByComparison := compared && cache.CurrentAgeMs == nil
+	return leftByComparison || cache.Reason == api.CacheOrphansUnseen
 }
 
 // rowsLeftOut returns an error if a cache should have every row, and its fill has met some that it cannot have.
@@ -173,7 +174,7 @@ func (a *addition) findLastOver(ctx context.Context) error {
 // writtenNow returns a remark on how many rows this run has written, or "" if the count may be too low. A leader that fails has
 // written more rows than it has recorded, and the next leader finds them in the cache.
 func (a *addition) writtenNow(ctx context.Context, written, rows uint64) string {
-	if written == 0 || written < rows && a.currentTerm(ctx) != a.term {
+	if written == 0 || (written < rows && a.currentTerm(ctx) != a.term) {
 		return ""
 	}
 	return ", " + thousands(min(written, rows)) + " of them written now"
@@ -228,7 +229,7 @@ func (a *addition) settle(ctx context.Context, endsWait func(api.Cache) bool) (a
 		cache := answer.Cache
 		// A slow server may not have been checked since, and an earlier check may have seen half of the triggers.
 		outdated := cache.CheckedAgeMs == nil || *cache.CheckedAgeMs > ask.BeforeMs
-		unchecked := cache.Reason == api.CacheTableUnchecked || outdated && time.Since(began) < checkWaitMax
+		unchecked := cache.Reason == api.CacheTableUnchecked || (outdated && time.Since(began) < checkWaitMax)
 		switch {
 		case answer.Current, !unchecked && endsWait(cache):
 			return answer, nil

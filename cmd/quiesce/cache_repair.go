@@ -44,7 +44,7 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 			err := c.startReconciliation(cmd.Context(), cachePath(args[0])+"/repair", ask, noWait)
 			exit, hasCode := errors.AsType[*exitError](err)
 			foundNothing := hasCode && exit.code == exitNothing
-			if ask.DryRun || noWait || err != nil && !foundNothing {
+			if ask.DryRun || noWait || (err != nil && !foundNothing) {
 				return err
 			}
 			return c.awaitPrefixes(cmd.Context(), args[0], err)

@@ -74,7 +74,7 @@ func (c *cli) beginRemoval(ctx context.Context, given string, asked removalAsked
 	switch {
 	case err != nil:
 		return nil, err
-	case spec == nil || given != name && given != spec.TableName().String():
+	case spec == nil || (given != name && given != spec.TableName().String()):
 		return nil, advise(fmt.Errorf("there is no cache %q", given), "quiesce cache status lists them")
 	case asked.keys && !spec.OwnsPrefix && !asked.ownsPrefix && spec.Mode == mapping.Invalidate:
 		return nil, advise(fmt.Errorf("the keys %s are your application's own", spec.KeyPatterns()[0]), "nothing was changed; run the command without --keys")
@@ -84,7 +84,8 @@ func (c *cli) beginRemoval(ctx context.Context, given string, asked removalAsked
 
 	request := removal.Request{Name: name, Spec: *spec, Keys: asked.keys, AllOwned: asked.ownsPrefix}
 	dropsKnownTriggers := !asked.keepTriggers && c.hasTriggers(ctx, name)
-	if dropsKnownTriggers || !asked.keepTriggers && c.hasDSN(asked.dsn) {
+	looksForTriggers := !asked.keepTriggers && !dropsKnownTriggers && c.hasDSN(asked.dsn)
+	if dropsKnownTriggers || looksForTriggers {
 		request.DropTriggers = func(ctx context.Context) error { return c.removeTriggers(ctx, name, *spec, asked.dsn) }
 	}
 

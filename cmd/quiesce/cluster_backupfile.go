@@ -24,7 +24,7 @@ func (c *cli) saveBackup(ctx context.Context, path, file string) error {
 	info, err := os.Stat(file)
 	var out io.Writer
 	switch {
-	case file == "-" || err == nil && isFile(c.out, info):
+	case file == "-" || (err == nil && isFile(c.out, info)):
 		if newScreen(c.out, "") != nil {
 			return usage("a backup is binary: name a file, or send the output to one")
 		}

@@ -48,7 +48,8 @@ func readSpecLines(file string) (mapping.Spec, map[string]int, error) {
 func (c *cli) readSpecFor(ctx context.Context, name, file string) (mapping.Spec, error) {
 	spec, err := readSpec(file)
 	spec.SetSources(spec.Sources)
-	if err != nil || spec.Source != "" && spec.Target != "" && spec.Mode != "" {
+	isComplete := spec.Source != "" && spec.Target != "" && spec.Mode != ""
+	if err != nil || isComplete {
 		return spec, err
 	}
 	present, err := c.declaredSpec(ctx, name)

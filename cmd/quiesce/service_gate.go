@@ -22,7 +22,7 @@ func (g gate) validate() error {
 		return usage("--ready-file and --ready-url cannot be used together")
 	case g.url == "" && g.once:
 		return usage("--ready-once needs --ready-url")
-	case g.url != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == ""):
+	case g.url != "" && (err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == ""):
 		return usage("--ready-url %q is not a URL such as http://127.0.0.1:8080/healthz", g.url)
 	}
 	return nil

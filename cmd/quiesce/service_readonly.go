@@ -39,7 +39,7 @@ until it has been replaced and the service's --lost-wait has passed. If you know
 				return usage("--wait can only be used with on")
 			case ignoreLost && !wait:
 				return usage("--ignore-lost needs --wait")
-			case within < 0 || within > 0 && !wait:
+			case within < 0 || (within > 0 && !wait):
 				return usage("--within must be longer than 0, and needs --wait")
 			}
 

@@ -15,7 +15,7 @@ const (
 	observe  = 40
 )
 
-// variant is what a history is played against.
+// variant describes the cluster against which a history is played.
 type variant struct {
 	level         int
 	ignoresBudget bool // the cluster is told a budget that allows every drain

@@ -174,7 +174,7 @@ func (a *alteration) takeColumn(clause []token) bool {
 	name, rest := strings.ToLower(rest[0].text), rest[1:]
 	hasPlace := has(rest, "FIRST", "AFTER")
 	a.moves = a.moves || hasPlace
-	a.reorders = a.reorders || hasPlace && !verb.is("ADD")
+	a.reorders = a.reorders || (hasPlace && !verb.is("ADD"))
 	switch {
 	case verb.is("ADD"):
 		a.add(definition{name, rest}, hasPlace, has(clause, "EXISTS"))

@@ -43,7 +43,8 @@ func (a anchor) String() string {
 // moveAnchor moves the anchor to the stream's offset. The caller holds mu.
 func (s *Stream) moveAnchor() {
 	before := s.position.anchor
-	if s.created == 0 || before.server == s.head.Server && s.offset.Before(before.offset) { // the server may begin in an earlier file
+	wouldMoveBack := before.server == s.head.Server && s.offset.Before(before.offset) // the server may begin in an earlier file
+	if s.created == 0 || wouldMoveBack {
 		return
 	}
 
@@ -76,7 +77,9 @@ func (s *Server) checkAnchor(ctx context.Context, h Head, a anchor, reader uint3
 
 	// A restored server reuses file names and GTIDs. Without the file's time, its new transactions could be skipped as already read.
 	created, err := s.fileCreated(ctx, h, a.offset, reader)
-	if err == nil && created == a.created || err != nil && !errors.Is(err, ErrLost) {
+	isSameFile := err == nil && created == a.created
+	cannotTell := err != nil && !errors.Is(err, ErrLost)
+	if isSameFile || cannotTell {
 		return err
 	}
 

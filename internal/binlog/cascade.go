@@ -57,7 +57,8 @@ func (s *Stream) noteCascades(l *layout, deleted, updated bool, into *parentChan
 	}
 
 	cascades := slices.ContainsFunc(t.children, func(k *edge) bool {
-		return deleted && k.deletes || updated && acts(k.onUpdate) && l.changesAny(k.referenced)
+		cascadesUpdate := updated && acts(k.onUpdate) && l.changesAny(k.referenced)
+		return (deleted && k.deletes) || cascadesUpdate
 	})
 	if !cascades {
 		return
@@ -65,7 +66,7 @@ func (s *Stream) noteCascades(l *layout, deleted, updated bool, into *parentChan
 
 	into.updates = updated
 	for name, c := range t.cascades {
-		reached := deleted && c.deletes || updated && l.changesAny(c.columns)
+		reached := (deleted && c.deletes) || (updated && l.changesAny(c.columns))
 		if reached && !slices.Contains(into.mappings, name) {
 			into.mappings = append(into.mappings, name)
 		}

@@ -276,7 +276,7 @@ func (s *Stream) query(ctx context.Context, event *replication.QueryEvent, whole
 	e := effectOf(string(event.Schema), text)
 	e.strict = isStrict(event.StatusVars)
 	// The part of a statement that was cut off may name any table, whose keys would stay stale if only the beginning counted.
-	e.anywhere = e.anywhere || !whole && e.verb != ""
+	e.anywhere = e.anywhere || (!whole && e.verb != "")
 	if err := s.statement(ctx, e); err != nil {
 		return err
 	}

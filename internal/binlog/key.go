@@ -48,7 +48,7 @@ func printerOf(c mapping.Column, kind byte, meta uint16) printer {
 		return enumPrinter(c.Members())
 	case base == "set" && kind == gomysql.MYSQL_TYPE_STRING && byte(meta>>8) == gomysql.MYSQL_TYPE_SET && !c.MembersUncertain():
 		return setPrinter(c.Members())
-	case (base == "char" && fixed || base == "varchar" && varying) && strings.HasPrefix(c.Collation, "latin1"):
+	case ((base == "char" && fixed) || (base == "varchar" && varying)) && strings.HasPrefix(c.Collation, "latin1"):
 		return appendLatin1
 	case base == "char" && fixed, base == "varchar" && varying, base == "varbinary" && varying:
 		return func(out, stored []byte) []byte { return append(out, stored...) }

@@ -160,10 +160,10 @@ func (p *parser) parse(library *replication.BinlogParser, in io.Reader, head []b
 }
 
 func hasRows(kind replication.EventType) bool {
-	return kind >= replication.WRITE_ROWS_EVENTv1 && kind <= replication.DELETE_ROWS_EVENTv1 ||
-		kind >= replication.WRITE_ROWS_EVENTv2 && kind <= replication.DELETE_ROWS_EVENTv2 ||
-		kind >= replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1 && kind <= replication.MARIADB_DELETE_ROWS_COMPRESSED_EVENT_V1 ||
-		kind == replication.PARTIAL_UPDATE_ROWS_EVENT
+	isVersion1 := kind >= replication.WRITE_ROWS_EVENTv1 && kind <= replication.DELETE_ROWS_EVENTv1
+	isVersion2 := kind >= replication.WRITE_ROWS_EVENTv2 && kind <= replication.DELETE_ROWS_EVENTv2
+	isCompressed := kind >= replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1 && kind <= replication.MARIADB_DELETE_ROWS_COMPRESSED_EVENT_V1
+	return isVersion1 || isVersion2 || isCompressed || kind == replication.PARTIAL_UPDATE_ROWS_EVENT
 }
 
 // unpack takes the events of a compressed transaction one by one.

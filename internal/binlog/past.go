@@ -86,7 +86,8 @@ func (s *Stream) renewSnapshots(ctx context.Context) {
 	s.endUnneeded(ctx)
 
 	began := time.Now()
-	due := !began.Before(p.due) || len(p.snapshots) > 0 && p.snapshots[0].unlock != nil
+	oldestHoldsLock := len(p.snapshots) > 0 && p.snapshots[0].unlock != nil
+	due := !began.Before(p.due) || oldestHoldsLock
 	if !due || len(p.snapshots) == mysql.SnapshotsMax || began.Before(p.rested) {
 		return
 	}

@@ -86,7 +86,9 @@ func contains(tokens []token, words ...string) bool {
 func namesOtherCharset(attributes []token, collation string) bool {
 	charset, _, _ := strings.Cut(collation, "_")
 	for i, t := range attributes {
-		if t.is("SET", "CHARSET") && charsetName(attributes[i:]) != charset || t.is("COLLATE") && charsetName(attributes[i:]) != collation {
+		isOtherCharset := t.is("SET", "CHARSET") && charsetName(attributes[i:]) != charset
+		isOtherCollation := t.is("COLLATE") && charsetName(attributes[i:]) != collation
+		if isOtherCharset || isOtherCollation {
 			return true
 		}
 	}

@@ -152,7 +152,11 @@ func (l *layout) column(name string) (column, bool) {
 // rows collects the keys of an event's rows.
 func (s *Stream) rows(ctx context.Context, kind replication.EventType, e *replication.RowsEvent) error {
 	l := s.layoutOf(e.Table)
-	if l.table == nil || len(l.keys) == 0 && !l.table.isChild && e.Type() == replication.EnumRowsEventTypeInsert {
+	if l.table == nil {
+		return nil
+	}
+	isOnlyParent := len(l.keys) == 0 && !l.table.isChild
+	if isOnlyParent && e.Type() == replication.EnumRowsEventTypeInsert {
 		return nil
 	}
 

@@ -282,7 +282,7 @@ func sameNames(names []string, columns []mapping.Column) bool {
 func (p *plan) addParents(ctx context.Context, name string, child *watched, keys []foreignKey, changes cascade) error {
 	for _, k := range keys {
 		sets := overlap(k.columns, changes.columns)
-		deletes := k.onDelete == ruleCascade && changes.deletes || k.onDelete == ruleSetNull && sets
+		deletes := (k.onDelete == ruleCascade && changes.deletes) || (k.onDelete == ruleSetNull && sets)
 		var columns []string
 		if sets && acts(k.onUpdate) {
 			columns = k.referenced

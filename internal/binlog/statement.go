@@ -26,7 +26,7 @@ const literalsBytesMax = 2 << 10
 // tokenize makes no tokens of comments and string literals. It keeps the comments that the server executes.
 func tokenize(text string) (tokens []token) {
 	inWord := func(r rune) bool {
-		return r >= utf8.RuneSelf || r == '_' || r == '$' || r >= '0' && r <= '9' || r|0x20 >= 'a' && r|0x20 <= 'z'
+		return r >= utf8.RuneSelf || r == '_' || r == '$' || (r >= '0' && r <= '9') || (r|0x20 >= 'a' && r|0x20 <= 'z')
 	}
 
 	for text != "" && len(tokens) < tokensMax {
@@ -106,7 +106,8 @@ func effectOf(database, statement string) effect {
 	}
 
 	e := effect{verb: strings.ToUpper(verb.text), anywhere: len(tokens) >= tokensMax}
-	e.deletes = verb.is("TRUNCATE") || verb.is("ALTER") && (contains(tokens, "DROP", "PARTITION") || contains(tokens, "TRUNCATE", "PARTITION"))
+	emptiesPartition := verb.is("ALTER") && (contains(tokens, "DROP", "PARTITION") || contains(tokens, "TRUNCATE", "PARTITION"))
+	e.deletes = verb.is("TRUNCATE") || emptiesPartition
 	switch defines := verb.is("CREATE", "ALTER", "DROP", "RENAME"); {
 	case verb.is("ANALYZE") && has(tokens[:min(3, len(tokens))], "TABLE", "TABLES"): // MariaDB executes any other statement that it analyzes
 		return effect{}
@@ -224,6 +225,7 @@ func (e effect) concerns(v settings, t tableName) bool {
 	return e.anywhere || slices.ContainsFunc(e.databases, func(database string) bool { return v.name(database, t.table) == t }) ||
 		slices.ContainsFunc(e.tables, func(named tableName) bool {
 			foreign := !utf8.ValidString(named.database + named.table) // the statement has the character set of its client
-			return v.name(named.database, named.table) == t || foreign && utf8.RuneCountInString(t.database+t.table) < len(t.database+t.table)
+			mayBeSameName := foreign && utf8.RuneCountInString(t.database+t.table) < len(t.database+t.table)
+			return v.name(named.database, named.table) == t || mayBeSameName
 		})
 }

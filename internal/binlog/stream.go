@@ -149,7 +149,8 @@ func (c *changes) add(name string, cause Cause) {
 	}
 
 	first, known := c.whole[name]
-	outweighs := first.Surplus || first.Cascade && !cause.Cascade && !cause.Surplus || cause.Dropped
+	isWorseThanCascade := first.Cascade && !cause.Cascade && !cause.Surplus
+	outweighs := first.Surplus || isWorseThanCascade || cause.Dropped
 	if !known {
 		c.whole[name] = cause
 		return

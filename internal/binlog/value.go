@@ -119,5 +119,5 @@ func appendDouble(out, stored []byte) (text []byte, certain bool) {
 	significant := bytes.Trim(all[len(out):], "-0.")
 	digits := len(significant) - bytes.Count(significant, []byte("."))
 	hasUsualSize := math.Abs(number) >= doubleMin && math.Abs(number) < doubleLimit
-	return all, bits == 0 || hasUsualSize && digits <= doubleDigitsMax
+	return all, bits == 0 || (hasUsualSize && digits <= doubleDigitsMax)
 }

@@ -22,7 +22,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 	v := s.verdictOn(e, next)
 	// Earlier events were read with columns or foreign keys that the table may have got only by this statement.
 	keepsTracked := v.spares(t.tracked, false) || t.keepsCascades(e)
-	misread := t.ahead(&s.current) && (t.decoded && t.mayMoveKeys(e, next) || !keepsTracked)
+	misread := t.ahead(&s.current) && ((t.decoded && t.mayMoveKeys(e, next)) || !keepsTracked)
 	next.inserted = slices.Concat(next.inserted, e.inserted)
 
 	for _, m := range t.mappings {
@@ -149,17 +149,19 @@ func (t *watched) keepsCascades(e effect) bool {
 	touches := func(name string) bool {
 		c := t.columns[name]
 		isRedefined := slices.ContainsFunc(e.redefined, func(d definition) bool { return d.name == name })
-		return isRedefined || c.generated || slices.Contains(e.added, name) || slices.Contains(e.removed, name) || e.toUnicode && c.Collation != ""
+		isConverted := e.toUnicode && c.Collation != ""
+		return isRedefined || c.generated || slices.Contains(e.added, name) || slices.Contains(e.removed, name) || isConverted
 	}
 
-	isKnown := (e.understood || e.deletes && len(t.tracked) == 0) && !e.anywhere
+	deletesUntrackedRows := e.deletes && len(t.tracked) == 0
+	isKnown := (e.understood || deletesUntrackedRows) && !e.anywhere
 	return isKnown && !e.dropsKeys && len(e.addedKeys) == 0 && !slices.ContainsFunc(t.tracked, touches)
 }
 
 // mayMoveKeys reports whether a statement may have moved or converted a column that is read from the rows of the log by its place. next reflects
 // the statement and perhaps later ones, each of which is judged in the same way.
 func (t *watched) mayMoveKeys(e effect, next *shape) bool {
-	if e.reorders || e.moves && t.versioned || overlap(e.removed, t.inserted) {
+	if e.reorders || (e.moves && t.versioned) || overlap(e.removed, t.inserted) {
 		return true
 	}
 
@@ -253,7 +255,8 @@ func (t *shape) dependsOnSession() bool {
 	stores, depends := false, false
 	for name, c := range t.columns {
 		stores = stores || c.stored
-		depends = depends || usesSession.MatchString(c.expression) || c.Base() == "timestamp" && t.feedsOthers(name, nil)
+		usesTimeZone := c.Base() == "timestamp" && t.feedsOthers(name, nil)
+		depends = depends || usesSession.MatchString(c.expression) || usesTimeZone
 	}
 	return stores && depends
 }

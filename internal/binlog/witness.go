@@ -73,7 +73,7 @@ func (l *layout) witness(deleted, updated bool) *witness {
 	}
 
 	// An updated row also exists before the commit, so finding it without comparing a changed value would prove nothing.
-	if len(key) == 0 || updated && w.value == nil {
+	if len(key) == 0 || (updated && w.value == nil) {
 		return nil
 	}
 

@@ -75,7 +75,7 @@ func hasClosed(conn net.Conn) (closed bool) {
 	}
 	err = raw.Control(func(fd uintptr) {
 		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-		closed = err == nil && n == 0 || errors.Is(err, syscall.ECONNRESET)
+		closed = (err == nil && n == 0) || errors.Is(err, syscall.ECONNRESET)
 	})
 	return closed || err != nil
 }

@@ -237,7 +237,7 @@ func Reconciliation(p api.Reconciliation) api.Why {
 		cause = api.Why{Text: "It is paused.", Next: command("resume")}
 	case p.State != api.ReconciliationRunning:
 		cause = api.Why{Text: sentence("It is waiting for approval: " + p.Reason), Next: command("differences")}
-	case g == nil || g.Throttled == "" && g.Waiting == "":
+	case g == nil || (g.Throttled == "" && g.Waiting == ""):
 		return w
 	case g.Throttled != "":
 		cause = api.Why{Text: "It is throttled because " + cmp.Or(HeldBack(g.Throttled, ""), "the servers are busy") + ": " + g.Throttled + "."}

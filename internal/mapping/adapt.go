@@ -101,7 +101,7 @@ func (s Spec) keyChanges(was, now []Column) (changes []string, keepsKeys bool) {
 // PrintsAlike reports whether a column with another type prints each of this column's values as before, provided that it can hold it.
 func (c Column) PrintsAlike(now Column) bool {
 	isFreeText := now.Base() == "char" || now.Base() == "varchar"
-	return c.keepsTexts(now) || c.Kind == KindInteger && !c.Zerofill() && isFreeText
+	return c.keepsTexts(now) || (c.Kind == KindInteger && !c.Zerofill() && isFreeText)
 }
 
 func (m *Mapping) describeInactive() string {

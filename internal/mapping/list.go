@@ -109,10 +109,12 @@ func (m *Mapping) compileList(f *faults, spec ListSpec, columns []Column) *List 
 		parent := m.keyColumns[i]
 		column, _ := m.asKey(c)
 		class := column.class
+		hasOtherType := class != parent.class || c.Collation != parent.Collation || c.Scale != parent.Scale || c.Fsp != parent.Fsp
+		hasOtherPadding := class == keyText && c.padded() != parent.padded()
 		switch {
 		case !ok:
 			f.add("on", "%q is not a column of %q", name, spec.Table)
-		case class != parent.class || c.Collation != parent.Collation || c.Scale != parent.Scale || c.Fsp != parent.Fsp || c.padded() != parent.padded() && class == keyText:
+		case hasOtherType || hasOtherPadding:
 			f.add("on", "%q is %s, and %q of the parent %s: they need the same type and collation", name, c.Type, parent.Name, parent.Type)
 		}
 		rows.keyColumns = append(rows.keyColumns, column)

@@ -19,7 +19,7 @@ var (
 func (m *Mapping) Quotes(column int) bool {
 	c := &m.spec.Columns[column]
 	if c.Format != "" {
-		return c.String || c.Format != FormatBool && c.Format != FormatUnixMs
+		return c.String || (c.Format != FormatBool && c.Format != FormatUnixMs)
 	}
 	switch m.columns[column].Kind {
 	case KindInteger, KindDecimal, KindFloat, KindDouble, KindBit:

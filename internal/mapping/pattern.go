@@ -97,7 +97,7 @@ func isTemporary(table string) bool {
 func (s Spec) hasNewPattern() bool {
 	isNew := func(skipped string) bool {
 		source, _, hasColon := strings.Cut(skipped, ":")
-		return isNumbered(skipped) || hasColon && slices.Contains(s.AllSources(), source)
+		return isNumbered(skipped) || (hasColon && slices.Contains(s.AllSources(), source))
 	}
 	return s.Sharded && (isNumbered(s.Database) || isNumbered(s.Table) || slices.ContainsFunc(s.SkipTables, isNew))
 }
@@ -170,7 +170,7 @@ func OddShards(labels []string) map[string]bool {
 	for _, label := range labels {
 		original := strings.Trim(copyMark.ReplaceAllString(label, ""), nameSeparators)
 		isCopy := copyMark.MatchString(label) && present[original]
-		if isCopy || areNumbered && formOf(label) != usual {
+		if isCopy || (areNumbered && formOf(label) != usual) {
 			odd[label] = true
 		}
 	}

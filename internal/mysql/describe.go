@@ -54,7 +54,7 @@ func (s *Source) describeOnce(ctx context.Context, statement string, args []any)
 	if err := s.eachVia(ctx, conn, statement, args, func(row map[string]string) { rows = append(rows, row) }); err != nil {
 		return nil, false, err
 	}
-	if known := s.profile.Load(); s.isMySQL.Load() || known != nil && known.id.Flavour == flavourMySQL {
+	if known := s.profile.Load(); s.isMySQL.Load() || (known != nil && known.id.Flavour == flavourMySQL) {
 		return rows, true, nil
 	}
 

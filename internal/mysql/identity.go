@@ -58,7 +58,8 @@ func (s *Source) observe(ctx context.Context, more func(*profile) string, into .
 	if known = s.profile.Load(); known != nil {
 		err = ask()
 	}
-	if known == nil || unknownVariable(err) || err == nil && process != known.process {
+	isOtherProcess := known != nil && err == nil && process != known.process
+	if known == nil || unknownVariable(err) || isOtherProcess {
 		if known, err = s.readProfile(ctx); err == nil {
 			s.profile.Store(known)
 			err = ask()
@@ -110,7 +111,7 @@ func (s *Source) life(ctx context.Context, known *profile) (string, error) {
 
 	var name, life, process string
 	err = s.oneVia(ctx, conn, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'", &name, &life)
-	if life != "" || err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if life != "" || (err != nil && !errors.Is(err, sql.ErrNoRows)) {
 		return life, err
 	}
 

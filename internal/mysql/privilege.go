@@ -65,7 +65,7 @@ func (a account) matches(name string) bool {
 
 func (a account) may(p privilege) bool {
 	return slices.ContainsFunc([]string{p.name, "ALL PRIVILEGES"}, func(name string) bool {
-		return a.has[privilege{name, p.table}] || p.table != everywhere && a.has[privilege{name, ""}]
+		return a.has[privilege{name, p.table}] || (p.table != everywhere && a.has[privilege{name, ""}])
 	})
 }
 

@@ -40,7 +40,7 @@ func (s *Source) Split(ctx context.Context, m *mapping.Mapping, part Part) (at [
 				return err
 			}
 			at, err = s.endOf(ctx, m, h, append(slices.Clip(within), keyset(key[:len(prefix)], from, prefix)), "")
-			if err != nil || at != nil && !slices.Equal(at, first) {
+			if err != nil || (at != nil && !slices.Equal(at, first)) {
 				return err
 			}
 		}

@@ -109,8 +109,9 @@ func (c cascadeTrigger) steps() []*step {
 		from := queue[i]
 		for _, k := range c.cascades {
 			next, ok := from.through(k)
+			updatesTableAgain := ok && !next.deleted && from.updates(c.root, next.table)
 			switch {
-			case !ok || len(from.path) == cascadeDepthMax || !next.deleted && from.updates(c.root, next.table) || !c.leadsOn(next, map[string]bool{}):
+			case !ok || len(from.path) == cascadeDepthMax || updatesTableAgain || !c.leadsOn(next, map[string]bool{}):
 			case i > 0 && len(queue) > cascadeStepsMax:
 				from.cut = true
 			default:

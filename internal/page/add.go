@@ -221,7 +221,7 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 
 	if written := strings.TrimSpace(form.Get("ttl")); written != "" {
 		ttl, err := yamlfile.ParseDuration(written)
-		if err != nil || ttl != 0 && ttl < time.Millisecond {
+		if err != nil || (ttl != 0 && ttl < time.Millisecond) {
 			return name, request, badExpiry
 		}
 		request.TTLMs = new(ttl.Milliseconds())

@@ -160,7 +160,7 @@ const (
 // needsOperator reports whether an explanation has advice for a cause that is more than a usual wait.
 func needsOperator(why api.Why) bool {
 	isUsualWait := why.SinceMs > 0 && why.SinceMs < usualWaitMs
-	return why.Next != "" && !isUsualWait || slices.ContainsFunc(why.Children, needsOperator)
+	return (why.Next != "" && !isUsualWait) || slices.ContainsFunc(why.Children, needsOperator)
 }
 
 // addServices adds the rollouts that have failed or are stuck, and the services that crash or lack instances for any other reason.
@@ -192,7 +192,7 @@ func (c *concerns) addServices() {
 			whole++
 		}
 		justCrashed := s.Drains.Crashes > 0 && s.Drains.LastCrashAgeMs < crashShownForMs
-		if justCrashed || s.Unavailable > 0 && !rolling[s.Name] {
+		if justCrashed || (s.Unavailable > 0 && !rolling[s.Name]) {
 			c.add(s.Available == 0, "service", "name", s.Name)
 		}
 	}

@@ -29,7 +29,8 @@ func (a *activity) observe(p mysql.Process, asked, answered time.Time) {
 		return
 	}
 	timeStartedAgain := p.Time+rounding < a.first.Time+elapsed
-	if timeStartedAgain || a.first.Idle() && !p.Idle() {
+	becameBusy := a.first.Idle() && !p.Idle()
+	if timeStartedAgain || becameBusy {
 		a.works = true
 	}
 	a.idle = 0

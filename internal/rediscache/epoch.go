@@ -143,7 +143,8 @@ func (p *part) enterEpoch(ctx context.Context, q *epochQuestion) error {
 	}
 
 	begunMeanwhile := e.id != q.before
-	if err == nil && (e.id == "" || e.id != found && !begunMeanwhile) {
+	isLost := e.id != found && !begunMeanwhile
+	if err == nil && (e.id == "" || isLost) {
 		e.id, err = p.newEpoch(ctx, q.key, e.lastToken)
 		e.since = time.Now()
 	}

@@ -125,7 +125,7 @@ func (d *decoding) value(n *yaml.Node, at Place, out reflect.Value, isSwitch boo
 	if at.Setting != "" {
 		d.lines[at.Setting] = at.Line
 	}
-	if n.Kind == yaml.ScalarNode && d.swallowed(n, at) || isNull(n) {
+	if (n.Kind == yaml.ScalarNode && d.swallowed(n, at)) || isNull(n) {
 		return
 	}
 

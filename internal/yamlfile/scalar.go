@@ -163,7 +163,7 @@ func suggestion(key string, names []string) string {
 		if len(key) > keyRunesMax {
 			break
 		}
-		if n := edits(key, name); n < least || best == "" && strings.HasPrefix(name, key+"_") {
+		if n := edits(key, name); n < least || (best == "" && strings.HasPrefix(name, key+"_")) {
 			best, least = name, min(n, least)
 		}
 	}

@@ -129,7 +129,11 @@ func suspects(lines []string) (out []suspect) {
 		end := 0
 		for _, m := range beforeValue.FindAllStringSubmatchIndex(line, suspectsMax) {
 			word := valueAt(line[m[1]:])
-			if m[1] < end || word == "" || !strings.ContainsAny(word[:1], "!>|*%@`") && !strings.ContainsAny(word, "{[") {
+			if m[1] < end || word == "" {
+				continue
+			}
+			looksLikeSyntax := strings.ContainsAny(word[:1], "!>|*%@`") || strings.ContainsAny(word, "{[")
+			if !looksLikeSyntax {
 				continue
 			}
 			end = m[1] + len(word)
@@ -151,7 +155,7 @@ func valueAt(text string) string {
 			open++
 		case (c == '}' || c == ']') && open > 0:
 			open--
-		case c == '"' || c == '\'' || c == ' ' && open > 0:
+		case c == '"' || c == '\'' || (c == ' ' && open > 0):
 			return ""
 		case open == 0 && strings.ContainsRune(" \t,}]", c):
 			return text[:i]

@@ -46,7 +46,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		m := s.assignment.mappings[name]
 		cause := needs[name]
 		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(cause.Text), Dropped: cause.Dropped, Surplus: cause.Surplus,
-			Routine: cause.Cascade || cause.Deletes && s.approvesDeletions(), KeepsRows: cause.KeepsRows}
+			Routine: cause.Cascade || (cause.Deletes && s.approvesDeletions()), KeepsRows: cause.KeepsRows}
 		if slices.Contains(identify, name) {
 			t.Captured = s.storedIdentity(s.identity(created, m))
 			s.identified[name] = time.Now()

@@ -195,7 +195,7 @@ func (r *reader) isStillAssigned(assigned assignment) bool {
 // sameRule reports whether two records of a mapping make the same keys of the same rows. A record changes with each column of
 // its table, which must not interrupt the capture of all others.
 func (r *reader) sameRule(a, b fsm.Mapping) bool {
-	return a.Index == b.Index || a.Revision == b.Revision && slices.Equal(r.keyColumns(a), r.keyColumns(b))
+	return a.Index == b.Index || (a.Revision == b.Revision && slices.Equal(r.keyColumns(a), r.keyColumns(b)))
 }
 
 // keyColumns returns the key columns of all tables of a mapping, or nil if this version cannot use it.

@@ -84,7 +84,7 @@ func (s *session) remove(ctx context.Context, keys []binlog.Key) (others, rest [
 
 // removedAreDue reports whether the removed rows should be logged now, even within a transaction.
 func (s *session) removedAreDue() bool {
-	return s.removed.bytes >= removedBytesMax || s.removed.bytes > 0 && time.Since(s.loggedAt) >= deliveredEvery
+	return s.removed.bytes >= removedBytesMax || (s.removed.bytes > 0 && time.Since(s.loggedAt) >= deliveredEvery)
 }
 
 // whenRemovedAreDue returns a channel that receives at that time, or nil if no row waits.

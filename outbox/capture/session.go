@@ -237,9 +237,10 @@ func (s *session) trusted(m fsm.Mapping, rule *mapping.Mapping) (trusted bool) {
 	s.task.Log.View(func(state *fsm.State) {
 		now, _ := state.Mapping(m.Name)
 		running, unfinished := state.Unfinished(m.Name)
-		trusted = now.Compared != nil || unfinished && running.Revision == m.Revision
+		trusted = now.Compared != nil || (unfinished && running.Revision == m.Revision)
 	})
-	return trusted || rule != nil && rule.Spec().Mode == mapping.Invalidate && !m.Adopted // it awaits no comparison
+	awaitsNoComparison := rule != nil && rule.Spec().Mode == mapping.Invalidate && !m.Adopted
+	return trusted || awaitsNoComparison
 }
 
 // heldBefore returns the prepared transactions of the state. They were read without the mappings that begin now.

@@ -53,7 +53,9 @@ func (w *sourceWatch) look(ctx context.Context) {
 		return
 	}
 
-	replaced := known.Identity != "" && known.Identity != now.Server || life.Identity != "" && life.Identity != now.Life
+	isOtherServer := known.Identity != "" && known.Identity != now.Server
+	isOtherLife := life.Identity != "" && life.Identity != now.Life
+	replaced := isOtherServer || isOtherLife
 	restarted := replaced && known.Identity == now.Server
 	cause, byCapture, ok := w.compare(call, replaced, restarted, now)
 	if !ok {

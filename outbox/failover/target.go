@@ -78,7 +78,9 @@ func (w *targetWatch) look(ctx context.Context) {
 	defer cancel()
 	id, err := w.target.Identity(call)
 	w.noteIncident(call, id, err)
-	if err != nil || id.Life == "" || id.Role != rediscache.RolePrimary || id.Loading || !used && markerRecord.Identity == "" {
+	isReadyPrimary := err == nil && id.Life != "" && id.Role == rediscache.RolePrimary && !id.Loading
+	needsWatching := used || markerRecord.Identity != ""
+	if !isReadyPrimary || !needsWatching {
 		return
 	}
 
@@ -197,7 +199,8 @@ func (w *targetWatch) mark(ctx context.Context, markerStore rediscache.Watchable
 		has, exists := parseStamp(m.Value)
 		server, _ := seen.id.At(m.Addr)
 		now.slots = server.Slots
-		outdated := has.revision < now.revision || has.revision == now.revision && (has.run != now.run || has.slots != now.slots)
+		hasOtherOrigin := has.run != now.run || has.slots != now.slots
+		outdated := has.revision < now.revision || (has.revision == now.revision && hasOtherOrigin)
 		if !exists || outdated || !slices.Contains(seen.expected, m.Key) {
 			swapped, err := markerStore.SwapMarker(ctx, seen.id, m, now.String())
 			if swapped {

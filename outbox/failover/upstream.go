@@ -83,7 +83,7 @@ func (w *sourceWatch) sighting(ctx context.Context, server string, asked time.Ti
 	if now.Primary {
 		counted = now.WithoutStopped(now.Addresses())
 	}
-	if record.server == "" || counted.Absent() || now.Primary && now.Hidden {
+	if record.server == "" || counted.Absent() || (now.Primary && now.Hidden) {
 		w.upstream.waiting = nil
 		w.upstream.applied = asked
 		return Sighting{At: asked}, true

@@ -188,7 +188,7 @@ func (t *Template[K, V]) IsPlain(key K) bool {
 		if p.inValue != nil && p.inValue.class == classInteger && !canonicalInteger.MatchString(text) {
 			return false
 		}
-		if strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf || 'A' <= r && r <= 'Z' }) {
+		if strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf || ('A' <= r && r <= 'Z') }) {
 			return false
 		}
 	}

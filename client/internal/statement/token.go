@@ -55,8 +55,8 @@ func cutToken(query string) (t token, rest string) {
 }
 
 func isWordRune(r rune) bool {
-	isLetter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || r >= utf8.RuneSelf
-	return isLetter || '0' <= r && r <= '9' || r == '_' || r == '$' || r == '@'
+	isLetter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || r >= utf8.RuneSelf
+	return isLetter || ('0' <= r && r <= '9') || r == '_' || r == '$' || r == '@'
 }
 
 // cutQuoted returns the text between the quote with which a query begins and its partner.

@@ -94,7 +94,9 @@ func (t *table) alarmingWord(form string, columns []string) string {
 		if signInKey.MatchString(w) && !isExplained && !isOfTable {
 			return w
 		}
-		if notCache.MatchString(w) && !isExplained || neverCache.MatchString(w) && !isRowCache {
+		isSuspicious := notCache.MatchString(w) && !isExplained
+		isForbidden := neverCache.MatchString(w) && !isRowCache
+		if isSuspicious || isForbidden {
 			return w
 		}
 	}

@@ -20,7 +20,9 @@ type heldColumn struct {
 
 // isEvident reports whether the values show that they are the column.
 func (c heldColumn) isEvident() bool {
-	return c.named && c.equal > 0 && 2*c.equal >= c.values || c.varied && 2*c.equal > c.values
+	isEvidentByName := c.named && c.equal > 0 && 2*c.equal >= c.values
+	isEvidentByValues := c.varied && 2*c.equal > c.values
+	return isEvidentByName || isEvidentByValues
 }
 
 // isPlausible reports whether the name of the keys says so. Many values of which none is equal are rather something else.
@@ -39,7 +41,9 @@ func (t *table) heldColumn(m *mapping.Mapping, form string, rows [][]mapping.Row
 		name, isNamed := findName(words, spellingsOf(spec.Name))
 		c.named = isNamed && t.isNamedBy(form)
 		c.ending = c.named && name.to == len(words) && name.from > 0 && t.isCalled(words[name.from-1])
-		isBetter := best.values == 0 || c.ending && c.equal > 0 || c.equal > best.equal && (!best.ending || best.equal == 0)
+		isConfirmedName := c.ending && c.equal > 0
+		agreesMore := c.equal > best.equal && (!best.ending || best.equal == 0)
+		isBetter := best.values == 0 || isConfirmedName || agreesMore
 		if isBetter && (c.isEvident() || c.isPlausible()) {
 			best = c
 		}
@@ -63,6 +67,6 @@ func compareColumn(m *mapping.Mapping, at int, rows [][]mapping.Row, values []ma
 			longest = max(longest, len(cell))
 		}
 	}
-	c.varied = len(distinct) > 3 || len(distinct) > 1 && longest >= textBytesMin
+	c.varied = len(distinct) > 3 || (len(distinct) > 1 && longest >= textBytesMin)
 	return c
 }

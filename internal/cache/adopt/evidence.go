@@ -46,9 +46,10 @@ func (x *proposal) weigh(ctx context.Context, s *sample, rows [][]mapping.Row) (
 
 		lacksIDs := place.List && !p.byID && !x.unique
 		hasLostRows := p.byID && !x.hasColumns() // the first rows of the table then say nothing
+		isFallback := best.Values == 0 && (lacksIDs || hasLostRows)
 		if p.refutes() {
 			refuted = refuted || place.Path == ""
-		} else if p.equal > best.equal || best.Values == 0 && (lacksIDs || hasLostRows) {
+		} else if p.equal > best.equal || isFallback {
 			best = p
 		}
 	}
@@ -72,14 +73,15 @@ func (x *proposal) classify(s *sample, p pairing) {
 	informative, withText, withID := x.countKeys(s, p)
 	isNamed := x.table.isNamedBy(x.form)
 	suffices := func(agreeing int) bool {
-		isNoChance := agreeing > 1 || p.Values > 1 || isNamed && (x.Rowless == 0 || p.Values > 0)
+		isBackedByName := isNamed && (x.Rowless == 0 || p.Values > 0)
+		isNoChance := agreeing > 1 || p.Values > 1 || isBackedByName
 		return agreeing > 0 && 2*agreeing >= informative && isNoChance
 	}
 
 	columns := s.columnsAt(x.table, p.place)
 	hasMostColumns := 2*columns > len(x.table.columns)
 	agrees := columns > 2 && p.equal > 4*p.differing
-	isPaired := suffices(p.keys) || p.place.List && !p.byID
+	isPaired := suffices(p.keys) || (p.place.List && !p.byID)
 	idLeadsToKey := p.byID && x.table.hasKind(x.reader.Spec().UsedKeyColumns(), mapping.KindText) // as good as a text in the value
 
 	switch {
@@ -110,7 +112,8 @@ func (x *proposal) countKeys(s *sample, p pairing) (informative, withText, withI
 		if len(own) > 0 {
 			x.Agreeing++
 		}
-		if forms.IsPlaceholder(s.values[i]) || p.byID && len(s.objects[i][p.place]) == 0 {
+		lacksObject := p.byID && len(s.objects[i][p.place]) == 0
+		if forms.IsPlaceholder(s.values[i]) || lacksObject {
 			continue
 		}
 		if len(own) == 0 {
@@ -169,7 +172,7 @@ func (x *proposal) addDoubt(s *sample) {
 	members := s.members[x.place]
 	others := slices.DeleteFunc(slices.Collect(maps.Keys(members)), func(name string) bool { return slices.Contains(x.table.plainColumns, name) })
 	isNamed := x.table.isNamedBy(x.form)
-	hasManyOthers := 2*len(others) > len(members) || !isNamed && 4*len(others) > len(members)
+	hasManyOthers := 2*len(others) > len(members) || (!isNamed && 4*len(others) > len(members))
 	hasOwnData := hasManyOthers || slices.ContainsFunc(others, secret.InTemplate)
 	holdsInteger := x.Holds == api.HoldsColumn && x.table.hasKind([]string{x.Column}, mapping.KindInteger)
 	switch {

@@ -167,7 +167,7 @@ func sampleKeys(ctx context.Context, source shard.Rows, counter *tallier) ([][]s
 	}
 
 	_, ended, err := scan(ctx, target, commonPattern(rule.Spec().TemplatePatterns()), 0, time.Now().Add(examineFor), take)
-	if ended || err != nil && !rediscache.LacksRight(err) {
+	if ended || (err != nil && !rediscache.LacksRight(err)) {
 		return samples, ended, err
 	}
 

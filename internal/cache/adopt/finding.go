@@ -197,7 +197,8 @@ func (f *Finding) Mapping(rows []*mapping.Row, values []mapping.Actual, isExclud
 
 	// If only the names of the keys fit, and no member does, the values may be about something else, such as who is online.
 	agrees := slices.ContainsFunc(found.Sample.Columns, func(c forms.SampledColumn) bool { return c.Equal > 0 })
-	if len(spec.Columns) == 0 || !agrees && only == "" && !f.proposal.byValue() {
+	onlyNamesFit := !agrees && only == "" && !f.proposal.byValue()
+	if len(spec.Columns) == 0 || onlyNamesFit {
 		spec.Columns = nil
 		spec.Compare = nil
 	}

@@ -61,7 +61,8 @@ func (p *proposer) findings(ctx context.Context, target *rediscache.Target) (all
 		}
 
 		at := slices.IndexFunc(all, func(other Finding) bool {
-			return other.Template == x.Template || x.hasColumns() && x.Preset == "" && other.proposal.form == x.form
+			explainsSameKeys := x.hasColumns() && x.Preset == "" && other.proposal.form == x.form
+			return other.Template == x.Template || explainsSameKeys
 		})
 		if at < 0 {
 			all = append(all, newFinding(x, p.tables))

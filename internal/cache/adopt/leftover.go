@@ -162,7 +162,11 @@ func (p *proposer) tryWholeTables(ctx context.Context, target *rediscache.Target
 			return false, err
 		}
 
-		if found == nil || !found.byValue() && !(byName && t.namedIn(key)) {
+		if found == nil {
+			continue
+		}
+		isEvident := found.byValue() || (byName && t.namedIn(key))
+		if !isEvident {
 			continue
 		}
 		if p.census.publicForm(shape) != key && found.Holds != api.HoldsRows { // a part of it may be a login name or a secret

@@ -138,7 +138,7 @@ func (v vocabulary) hasRandom(text string) bool {
 // isID reports whether a word probably differs from key to key.
 func (v vocabulary) isID(word string) bool {
 	hasDigit := strings.ContainsFunc(word, isDigit)
-	return hasDigit && !v[strings.ToLower(word)] || v.isRandom(word)
+	return (hasDigit && !v[strings.ToLower(word)]) || v.isRandom(word)
 }
 
 // shapeOf returns a key with a hole for each word that looks like an id.

@@ -270,7 +270,12 @@ func (p *proposer) tryUnindexed(ctx context.Context, t *table, indexed *proposal
 		return nil, err
 	}
 	found, err := p.tryLookups(ctx, t, lookups)
-	if indexed == nil || found != nil && found.byValue() && compareFit(found, indexed) > 0 {
+	if indexed == nil {
+		return found, err
+	}
+
+	fitsBetter := found != nil && found.byValue() && compareFit(found, indexed) > 0
+	if fitsBetter {
 		return found, err
 	}
 	return indexed, err
@@ -286,7 +291,7 @@ func (p *proposer) tryLookups(ctx context.Context, t *table, lookups [][]string)
 		if err != nil {
 			return nil, err
 		}
-		if found == nil || mayShowSecret && found.strength < looksLikeRow {
+		if found == nil || (mayShowSecret && found.strength < looksLikeRow) {
 			continue
 		}
 		if found.byValue() || nameSuffices {
@@ -341,7 +346,7 @@ func (p *proposer) tryTemplate(ctx context.Context, s *sample, t *table, templat
 	}
 	columns := t.columnsIn(template)
 	rows, err := t.rowsByName(ctx, m, s.samples)
-	if err != nil || len(slices.Concat(rows...)) == 0 && t.isIndexed(columns) {
+	if err != nil || (len(slices.Concat(rows...)) == 0 && t.isIndexed(columns)) {
 		return nil, err
 	}
 	if err := s.read(ctx); err != nil {

@@ -56,7 +56,7 @@ func peek(ctx context.Context, target *rediscache.Target, keys []string) ([]mapp
 
 // IsCut reports whether a value was too large for [rediscache.Target.Peek].
 func IsCut(value mapping.Actual) bool {
-	return len(value.Value) == rediscache.PeekBytesMax || value.Type == mapping.TypeHash && value.Fields == nil
+	return len(value.Value) == rediscache.PeekBytesMax || (value.Type == mapping.TypeHash && value.Fields == nil)
 }
 
 func sizeOf(value mapping.Actual) int {

@@ -98,7 +98,7 @@ func (x *sighting) needsScan(spec mapping.Spec) bool {
 
 func (x *sighting) wantsKeys(spec mapping.Spec, at int) bool {
 	counted := x.counts[at]
-	hasEnough := counted.keys() >= verifiedMax || counted.keys() >= samplesMax && counted.Confirms()
+	hasEnough := counted.keys() >= verifiedMax || (counted.keys() >= samplesMax && counted.Confirms())
 	return !hasEnough && !slices.Contains(x.constant, at) && !slices.Contains(spec.MayBeAbsent, spec.Templates()[at])
 }
 

@@ -191,7 +191,7 @@ func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline t
 		return nil
 	}
 
-	x.result.Partial = x.result.Partial || !ended && x.databases[0].Number == x.result.Database
+	x.result.Partial = x.result.Partial || (!ended && x.databases[0].Number == x.result.Database)
 	x.proposer = newProposer(x.tables, x.census, x.databases[0].Number)
 	presets, err := x.proposer.tryPresets(ctx)
 	for _, found := range presets {

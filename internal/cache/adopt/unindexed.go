@@ -22,7 +22,11 @@ const candidatesMax = 4
 // unindexedFor returns the lists of columns that fit the holes of a form, and are not those of an index.
 func (t *table) unindexedFor(ctx context.Context, s *sample) ([][]string, error) {
 	holes := strings.Count(s.name, hole)
-	if holes > 1 && !s.joined || len(s.placesOf(t)) == 0 && !t.isNamedBy(s.name) {
+	hasUnrelatedHoles := holes > 1 && !s.joined
+	if hasUnrelatedHoles {
+		return nil, nil
+	}
+	if len(s.placesOf(t)) == 0 && !t.isNamedBy(s.name) {
 		return nil, nil
 	}
 	if err := t.readIfSmall(ctx); err != nil {
@@ -58,7 +62,7 @@ func (t *table) columnsFor(s *sample, holeNumber int) (columns []string) {
 		for at, c := range t.columns {
 			isMember := func(object forms.Object) bool { return strings.EqualFold(object.Members[t.plainColumns[at]], part) }
 			_, inRow := slices.BinarySearch(t.cells, cellHash(c.Name, part))
-			if inRow || len(places) > 0 && slices.ContainsFunc(s.objects[i][places[0]], isMember) {
+			if inRow || (len(places) > 0 && slices.ContainsFunc(s.objects[i][places[0]], isMember)) {
 				fitting[at]++
 			}
 		}

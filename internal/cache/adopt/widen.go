@@ -33,7 +33,8 @@ func (p *proposer) widenAt(ctx context.Context, narrow *proposal, part span) (be
 	t := narrow.table
 	before, text, after := narrow.form[:part.from], narrow.form[part.from:part.to], narrow.form[part.to:]
 	columns := narrow.columnsWith(text)
-	if len(columns) == 0 || letters(before+after) == "" || t.isNamedBy(text) && !t.isNamedBy(before+hole+after) {
+	wouldLoseTableName := t.isNamedBy(text) && !t.isNamedBy(before+hole+after)
+	if len(columns) == 0 || letters(before+after) == "" || wouldLoseTableName {
 		return nil, nil
 	}
 
@@ -55,7 +56,11 @@ func (p *proposer) widenAt(ctx context.Context, narrow *proposal, part span) (be
 		if err != nil {
 			return nil, err
 		}
-		if found == nil || narrow.byValue() && !found.byValue() || 3*found.Rowless > found.Sampled {
+		if found == nil {
+			continue
+		}
+		losesEvidence := narrow.byValue() && !found.byValue()
+		if losesEvidence || 3*found.Rowless > found.Sampled {
 			continue
 		}
 

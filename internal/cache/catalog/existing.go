@@ -192,7 +192,7 @@ func examineExisting(ctx context.Context, rule *mapping.Mapping, source shard.Ro
 		}
 
 		holds := forms.Other(rule, tuple, row, actual)
-		hasRow := tooLarge || row != nil && !row.Excluded
+		hasRow := tooLarge || (row != nil && !row.Excluded)
 		if holds == "" && !hasRow {
 			into.noteOrphan(rule, tuple, keys[i], actual)
 		}

@@ -161,7 +161,7 @@ func (w *watch) read(ctx context.Context) error {
 // write reports whether the claims were still as they had been read.
 func (w *watch) write(ctx context.Context, own []Claim) (bool, error) {
 	owner := w.keeper.owner(w.name)
-	if w.denied || len(own) == 0 && w.register.claims[owner] == nil {
+	if w.denied || (len(own) == 0 && w.register.claims[owner] == nil) {
 		return true, nil
 	}
 	written, err := w.register.write(ctx, w.target, owner, own)

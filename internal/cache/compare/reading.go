@@ -105,7 +105,7 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 			r.steady = true
 			r.refuted = !c.IsOrphan(s.Key, first) || !c.IsOrphan(s.Key, r.Row)
 			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i], own)
-			mayBeStale := r.Fate == orphan.Ask || r.Fate == orphan.Report && c.valuesChanged
+			mayBeStale := r.Fate == orphan.Ask || (r.Fate == orphan.Report && c.valuesChanged)
 			if mayBeStale && c.isDelivered(s.Key, r.Row) { // it only lacks the row's accents, so it is a cache
 				r.markForDeletion()
 			}

@@ -99,11 +99,12 @@ func (f *Facts) uncomparedMembers() []string {
 func (f *Facts) mayHaveOldKeys() bool {
 	need, needed := f.State.NeedOf(f.Mapping.Name)
 	last := f.Mapping.Compared
-	removed := needed && removesUnchecked(need) || last != nil && (!f.Spec.HasValues() || last.Unchecked.Keys > 0)
+	wereRemoved := last != nil && (!f.Spec.HasValues() || last.Unchecked.Keys > 0)
+	removed := (needed && removesUnchecked(need)) || wereRemoved
 
 	f.State.Reconciliations(f.Mapping.Revision, func(p fsm.Reconciliation) bool {
 		removesAll := p.Mapping == f.Mapping.Name && p.Mode == fsm.ReconciliationInvalidate && isWhole(p)
-		removed = removed || removesAll && p.State == fsm.ReconciliationDone
+		removed = removed || (removesAll && p.State == fsm.ReconciliationDone)
 		return !removed
 	})
 	return !removed

@@ -179,7 +179,7 @@ func (t *Task) unanswered(f *Facts, b *barrier, name string, source Server) (fou
 	followedSince := t.barriersOf(f.Mapping).since
 	needed := b.probe.answersNeededFrom(b.moment, followedSince)
 	targetSilent := target.At.Before(needed)
-	sourceSilent := source.At.Before(needed) || source.Replicates && source.At.Before(b.moment)
+	sourceSilent := source.At.Before(needed) || (source.Replicates && source.At.Before(b.moment))
 
 	// A new barrier waits a moment even for a healthy server. If it waits for both, the cause is the one that has been silent for longer.
 	sourceSilentLonger := sourceSilent && source.At.Before(target.At)

@@ -68,7 +68,7 @@ func latestRuns(s *fsm.State) (latest map[string]fsm.Reconciliation, isBusy bool
 	latest = map[string]fsm.Reconciliation{}
 	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
 		latest[p.Mapping] = p
-		isBusy = isBusy || p.Recheck && p.State == fsm.ReconciliationRunning
+		isBusy = isBusy || (p.Recheck && p.State == fsm.ReconciliationRunning)
 		return true
 	})
 	return latest, isBusy
@@ -88,13 +88,14 @@ func (f *Facts) awaitsComparison() bool {
 		return !mayConcernUnseenTable && !f.hasInvisibleGap()
 	}
 	hasUncomparableRows := m.Compared != nil && m.Compared.NotComparable > 0 && f.Spec.Mode != mapping.Invalidate
-	return hasUncomparableRows || f.compared() != nil && (f.Spec.HasValues() || f.doubtsOrphans())
+	return hasUncomparableRows || (f.compared() != nil && (f.Spec.HasValues() || f.doubtsOrphans()))
 }
 
 // doubtsOrphans reports whether the finding may concern keys without a row.
 func (f *Facts) doubtsOrphans() bool {
 	last, miss := f.Mapping.Compared, f.Mapping.Miss
-	return last != nil && (last.OrphansLeft > 0 || last.OrphansUnseen) || miss != nil || f.leavesOrphans(f.Abandoned)
+	mayHaveLeftOrphans := last != nil && (last.OrphansLeft > 0 || last.OrphansUnseen)
+	return mayHaveLeftOrphans || miss != nil || f.leavesOrphans(f.Abandoned)
 }
 
 func (f *Facts) isRecheckDue(waited time.Duration, latest fsm.Reconciliation) bool {

@@ -178,7 +178,7 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 	})
 
 	s.Mappings("", func(m fsm.Mapping) bool {
-		hasOrphans := hasOrphansLeft(m) || m.Compared != nil && m.Compared.OrphansLeft > 0
+		hasOrphans := hasOrphansLeft(m) || (m.Compared != nil && m.Compared.OrphansLeft > 0)
 		if lacksKeys(m) || m.Residue != nil || hasOrphans || hasWrongTypeLetters(s, m.Name) {
 			names = append(names, m.Name)
 		}

@@ -43,7 +43,7 @@ func (f *Facts) keepsDeletedRows() bool {
 func (f *Facts) findsUnrepaired() bool {
 	p := f.Unfinished
 	repairsAsItGoes := isScheduled(p) && p.Mode != fsm.ReconciliationDryRun && p.ApprovalFor != fsm.ApproveCap
-	return f.leavesWrongRows(p) && !repairsAsItGoes || f.leavesOrphans(p)
+	return (f.leavesWrongRows(p) && !repairsAsItGoes) || f.leavesOrphans(p)
 }
 
 // leftUnrepaired reports whether a comparison has left wrong keys. It may be nil.
@@ -56,8 +56,9 @@ func leftUnrepaired(last *fsm.Comparison, spec mapping.Spec) bool {
 	if last.Orphans {
 		wrongRows -= min(wrongRows, last.OrphansLeft)
 	}
-	wrongOrphans := last.OrphansLeft > 0 && orphansAreWrong(spec) || skippedOrphans(last, spec)
-	return wrongRows > 0 && !last.Repaired || wrongOrphans || last.OrphansUnseen
+	wrongOrphans := (last.OrphansLeft > 0 && orphansAreWrong(spec)) || skippedOrphans(last, spec)
+	leftWrongRows := wrongRows > 0 && !last.Repaired
+	return leftWrongRows || wrongOrphans || last.OrphansUnseen
 }
 
 // skippedOrphans reports whether the repair of an adopted cache has left its orphans. The repairs of earlier releases only counted them.
@@ -70,7 +71,8 @@ func (f *Facts) removalOfOrphans() fsm.Command {
 	m := f.Mapping
 	inherited := hasOrphansLeft(m) && f.Spec.Mode == mapping.Invalidate
 	cannotScan := m.Compared != nil && m.Compared.OrphansUnseen
-	if f.Unfinished.ID != 0 || cannotScan || !inherited && !skippedOrphans(m.Compared, f.Spec) {
+	hasKnownOrphans := inherited || skippedOrphans(m.Compared, f.Spec)
+	if f.Unfinished.ID != 0 || cannotScan || !hasKnownOrphans {
 		return nil
 	}
 	return observe.RepairNeeded(m.Name, codeOrphansLeft)
@@ -106,7 +108,7 @@ func hasOrphansLeft(m fsm.Mapping) bool { return m.Miss != nil && m.Miss.Cause =
 func FollowsMissedChanges(p fsm.Reconciliation, m fsm.Mapping) bool {
 	onlyAddsKeys := p.Cause == fsm.CauseFill || p.Cause == codeMemoryFreed
 	hasMiss := m.Miss != nil && (m.Miss.Orphans || !lacksKeys(m))
-	return isAutomatic(p) && !onlyAddsKeys || hasMiss
+	return (isAutomatic(p) && !onlyAddsKeys) || hasMiss
 }
 
 // InheritedMiss returns why the keys of a mapping will still be wrong under its next revision, or nil. A new revision forgets the

@@ -49,7 +49,8 @@ func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveT
 	v.Log.View(func(s *fsm.State) {
 		for i, row := range rows {
 			name := row.Mapping
-			if i > 0 && rows[i-1].Mapping == name || stuck[name] || !s.Crowded(name) {
+			isExamined := i > 0 && rows[i-1].Mapping == name
+			if isExamined || stuck[name] || !s.Crowded(name) {
 				continue
 			}
 

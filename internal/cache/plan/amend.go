@@ -57,7 +57,8 @@ func (d *draft) planAmendments() {
 	known := d.remembered()
 	amends := !d.isEntry && d.record.File != ""
 	for _, name := range d.spec.SkipTables {
-		if slices.Contains(known.Tables, name) || amends && !slices.Contains(d.old.SkipTables, name) {
+		isNewlySkipped := amends && !slices.Contains(d.old.SkipTables, name)
+		if slices.Contains(known.Tables, name) || isNewlySkipped {
 			d.plan.ExcludedTables = append(d.plan.ExcludedTables, name)
 		}
 	}

@@ -105,7 +105,8 @@ func (d *checking) adoptValues(found []adopt.Template) {
 
 	for _, t := range found {
 		columns := masked(t.Comparable(d.canCompare))
-		if len(columns) == 0 || s.Encoding != "" && s.Encoding != t.Encoding() {
+		hasOtherEncoding := s.Encoding != "" && s.Encoding != t.Encoding()
+		if len(columns) == 0 || hasOtherEncoding {
 			continue
 		}
 		if t.Sample.Dialect && d.wasUncompared(t.Text) {
@@ -165,7 +166,8 @@ func (d *checking) addLocalTimes(columns []mapping.ColumnSpec) {
 // canCompare reports whether a column of the values should be compared. That it differs is no reason against that, except while a
 // node of release ef3ac436 may lead, which would empty the cache again and again.
 func (d *checking) canCompare(c forms.SampledColumn) bool {
-	suitsAllNodes := d.canRemember() || c.Unread == 0 && c.Equal >= c.Differing && c.Plain == c.Equal
+	agreesPlainly := c.Unread == 0 && c.Equal >= c.Differing && c.Plain == c.Equal
+	suitsAllNodes := d.canRemember() || agreesPlainly
 	return c.Understood() && suitsAllNodes && !slices.Contains(d.exclude, c.Spec.Name)
 }
 

@@ -29,7 +29,7 @@ func (d *checking) noteOrphans(ctx context.Context) error {
 	// Only an adoption trusts the keys that Redis has.
 	distrustsKeys := !d.adopt && d.needsFill()
 	reactivates := d.record.Inactive != "" && occasion == orphan.ManualRepair // see fsm.CauseReactivated
-	if distrustsKeys && !reactivates || d.plan.ChangesShards {
+	if (distrustsKeys && !reactivates) || d.plan.ChangesShards {
 		occasion = orphan.MissedChanges
 	}
 

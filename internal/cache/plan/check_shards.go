@@ -30,7 +30,7 @@ func (d *checking) noteShards(names []string) {
 
 // changesShards reports whether the cache exists, is or becomes a sharded one, and gets other tables than it has.
 func (d *checking) changesShards(planned []string) bool {
-	if d.old == nil || !d.old.Sharded && !d.spec.Sharded {
+	if d.old == nil || (!d.old.Sharded && !d.spec.Sharded) {
 		return false
 	}
 	sameSources := slices.Equal(d.old.AllSources(), d.spec.AllSources())

@@ -65,7 +65,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 
 		seenOrphan := plan.Setup.Existing != nil && plan.Setup.Existing.Orphan != ""
 		inheritsOrphans := checked.Succession != nil && checked.Succession.Orphans
-		seeksOrphans := seenOrphan || inheritsOrphans || exists && mayHaveOrphans(old, spec)
+		seeksOrphans := seenOrphan || inheritsOrphans || (exists && mayHaveOrphans(old, spec))
 		c.Options.RowsOnly = spec.Mode != mapping.Invalidate && !seeksOrphans
 
 		c.Adopt = plan.Adopts && !exists // an existing cache may have missed changes, which its repair must not forget
@@ -80,7 +80,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		}
 
 		revised := string(old.Spec) != string(checked.Spec) || string(old.Columns) != string(checked.Columns)
-		c.Fill = c.Fill || revised && spec.HasValues() // a new revision has never been compared
+		c.Fill = c.Fill || (revised && spec.HasValues()) // a new revision has never been compared
 		if repairsSurplus(s, plan.Name) && spec.Mode == mapping.Invalidate && c.Options.RowsOnly && !plan.InvalidatesExisting {
 			c.Fill = false
 		}
@@ -120,7 +120,8 @@ func leaveToFill(next *fsm.Succession, now mapping.Spec) {
 func mayHaveOrphans(old fsm.Mapping, now mapping.Spec) bool {
 	claims := now.OwnsPrefix && !mapping.SpecOf(old.Spec).OwnsPrefix
 	c := old.Compared
-	return claims || old.Changed != "" || old.Miss != nil || old.Spotted != nil || c != nil && (c.OrphansLeft > 0 || c.OrphansUnseen)
+	mayHaveLeftOrphans := c != nil && (c.OrphansLeft > 0 || c.OrphansUnseen)
+	return claims || old.Changed != "" || old.Miss != nil || old.Spotted != nil || mayHaveLeftOrphans
 }
 
 // schedule returns the daily reconciliation of a new cache. An existing schedule changes only with owns_prefix.

@@ -123,7 +123,7 @@ func (t valueTable) lacks(flag, column string) error {
 
 // addColumns adds those that are named, or all if the list is open.
 func (d *draft) addColumns(t valueTable) {
-	all := *t.cached == nil || t.prefix == "" && slices.Contains(d.added, "*")
+	all := *t.cached == nil || (t.prefix == "" && slices.Contains(d.added, "*"))
 	declared := len(*t.cached)
 	var others []string
 	for _, c := range columnsOf(t.Table) {

@@ -24,10 +24,12 @@ func (d *draft) matchExclusions(tables []valueTable) error {
 		t, own := tableOf(tables, name)
 		isRemembered := slices.Contains(d.remembered().Columns, name)
 		ofOtherTable := t.prefix == "" && strings.Contains(name, ".")
-		if t.column(own).Name != "" || ofOtherTable && isRemembered && !slices.Contains(d.remembered().Absent, name) {
+		wasMatchedElsewhere := ofOtherTable && isRemembered && !slices.Contains(d.remembered().Absent, name)
+		if t.column(own).Name != "" || wasMatchedElsewhere {
 			continue
 		}
-		isKnown := isRemembered || lists(t.former, own) || d.old != nil && slices.Contains(d.old.UsedColumns(t.Name), own)
+		wasUsed := d.old != nil && slices.Contains(d.old.UsedColumns(t.Name), own)
+		isKnown := isRemembered || lists(t.former, own) || wasUsed
 		if !isKnown && (!d.outlivesColumns || d.isMisspelled(tables, name)) {
 			return t.lacks("exclude", own)
 		}
@@ -57,7 +59,7 @@ func differByASlip(a, b string) bool {
 		x, y = x[:len(x)-1], y[:len(y)-1]
 	}
 	swapped := len(x) == 2 && len(y) == 2 && x[0] == y[1] && x[1] == y[0]
-	return (swapped || len(x) <= 1 && len(y) <= 1) && !slices.ContainsFunc(slices.Concat(x, y), unicode.IsDigit)
+	return (swapped || (len(x) <= 1 && len(y) <= 1)) && !slices.ContainsFunc(slices.Concat(x, y), unicode.IsDigit)
 }
 
 // hasWords reports whether a name has another in it, as salary_eur has salary.

@@ -56,7 +56,8 @@ var deletionMark = regexp.MustCompile(`(?i)^(is_?)?(deleted?|discarded)(_?(at|on
 // noteSoftDeletion says how to leave out the rows that an application only marks as deleted.
 func (d *draft) noteSoftDeletion(t valueTable) {
 	isDecided := slices.ContainsFunc(t.where, func(c mapping.Condition) bool { return deletionMark.MatchString(c.Column) })
-	if isDecided || d.sameTable() && slices.Contains(d.old.Tables(), t.Name) {
+	isCachedAlready := d.sameTable() && slices.Contains(d.old.Tables(), t.Name)
+	if isDecided || isCachedAlready {
 		return
 	}
 	for _, c := range columnsOf(t.Table) {

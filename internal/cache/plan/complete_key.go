@@ -181,7 +181,7 @@ func (d *draft) keyCandidates() [][]string {
 	if s.Sharded && slices.Equal(named, []string{mapping.ShardColumn}) { // each key is for a whole shard
 		named = append(named, s.PrimaryKey...)
 	}
-	if len(named) == 0 || sameSet(named, s.PrimaryKey) && slices.Equal(former, s.PrimaryKey[:len(former)]) {
+	if len(named) == 0 || (sameSet(named, s.PrimaryKey) && slices.Equal(former, s.PrimaryKey[:len(former)])) {
 		named = s.PrimaryKey
 	}
 	return [][]string{named}

@@ -84,7 +84,8 @@ func (d *stating) stateEntry(ctx context.Context) error {
 	}
 
 	takesAll := slices.ContainsFunc(d.valueTables(), func(t valueTable) bool { return *t.cached == nil })
-	if !d.confirmsPlan() && (!takesAll || s.Mode == mapping.Invalidate && len(d.exclude) == 0) { // such as an export
+	adoptsWithoutExclusions := s.Mode == mapping.Invalidate && len(d.exclude) == 0
+	if !d.confirmsPlan() && (!takesAll || adoptsWithoutExclusions) { // such as an export
 		d.keepExclusions()
 	}
 	d.keepKeyOrder()
@@ -128,7 +129,8 @@ func (d *stating) stateMapping(ctx context.Context) error {
 	if d.keepsColumns {
 		s.Columns = d.kept(present.Columns)
 	}
-	if d.keepsColumns || s.Mode != mapping.Invalidate && present.Codec == mapping.CodecShortFloat {
+	keepsShortFloats := s.Mode != mapping.Invalidate && present.Codec == mapping.CodecShortFloat
+	if d.keepsColumns || keepsShortFloats {
 		s.Codec = cmp.Or(s.Codec, present.Codec)
 	}
 
@@ -149,7 +151,7 @@ func (d *stating) stateMapping(ctx context.Context) error {
 func (d *stating) takeSpec() error {
 	r := d.asked
 	listed := slices.Concat(r.Keys, r.Prefixes, r.MayBeAbsent, r.Columns, r.Embed, r.Parents)
-	if r.Table+r.Key+r.Encoding+r.Mode != "" || len(listed) > 0 || r.TTLMs != nil || r.Whole && len(r.Renamed) > 0 {
+	if r.Table+r.Key+r.Encoding+r.Mode != "" || len(listed) > 0 || r.TTLMs != nil || (r.Whole && len(r.Renamed) > 0) {
 		return invalid("spec describes the whole mapping, so leave out table, key, keys, prefixes, mode, encoding, columns, embed, parents, renamed and ttl_ms")
 	}
 

@@ -170,7 +170,9 @@ func (d *stating) present() (mapping.Spec, error) {
 		if embedded, column, found := strings.Cut(from, "."); found && slices.Contains(spec.Tables(), embedded) {
 			table, from = embedded, column
 		}
-		if used := append(spec.UsedColumns(table), spec.IgnoreChanges...); to == "" || !slices.Contains(used, from) && !slices.Contains(used, to) {
+		used := append(spec.UsedColumns(table), spec.IgnoreChanges...)
+		isUsed := slices.Contains(used, from) || slices.Contains(used, to)
+		if to == "" || !isUsed {
 			return spec, invalid("--renamed %s: write OLD=NEW, where OLD is a column that the cache uses", given)
 		}
 		spec = spec.Renamed(table, from, to)
@@ -187,7 +189,7 @@ func (d *stating) followTable(ctx context.Context, table api.Table, prefix strin
 			continue
 		}
 
-		unwanted := slices.Contains(d.exclude, prefix+used) || prefix == "" && len(d.added) > 0
+		unwanted := slices.Contains(d.exclude, prefix+used) || (prefix == "" && len(d.added) > 0)
 		onlyCompared := len(d.spec.Compare) > 0 && !slices.Contains(d.spec.UsedKeyColumns(), used)
 		onlyFormerKey := !d.sameTable() && prefix == "" && !lists(d.spec.Columns, used)
 		if unwanted || onlyCompared || onlyFormerKey {

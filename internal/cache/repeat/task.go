@@ -113,7 +113,7 @@ func (t *Task) watch(ctx context.Context, name string, s *source) {
 		var used, awaited bool
 		t.whileIdle(ctx, func() bool {
 			used, awaited = t.interestIn(name)
-			awaited = awaited || used && time.Since(looked) >= idleLookEvery
+			awaited = awaited || (used && time.Since(looked) >= idleLookEvery)
 			return !awaited
 		})
 		if !awaited {
@@ -135,7 +135,7 @@ func (t *Task) interestIn(source string) (used, awaited bool) {
 			}
 			rows, _ := s.Repeats(m.Name)
 			need, needed := s.NeedOf(m.Name)
-			used, awaited = true, rows > 0 || needed && need.Reconciliation == 0
+			used, awaited = true, rows > 0 || (needed && need.Reconciliation == 0)
 			return !awaited
 		})
 	})

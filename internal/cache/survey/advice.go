@@ -20,7 +20,7 @@ func (c *check) advise(report *Report) {
 			continue
 		}
 		report.Settings.Exclude[t.Table] = appendNew(report.Settings.Exclude[t.Table], t.excluded...)
-		hasOrphans = hasOrphans || t.result.NoRow > 0 && !t.result.Lists
+		hasOrphans = hasOrphans || (t.result.NoRow > 0 && !t.result.Lists)
 
 		if t.Caution != "" && t.Doubt != api.DoubtSiblings && t.result.Stale > 0 {
 			report.Notes = append(report.Notes, "If the keys "+t.Template+" are not cached rows, but sessions, drafts or counters, they may differ on purpose.")

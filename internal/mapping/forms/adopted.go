@@ -141,7 +141,8 @@ func (x *Examiner) showsRow(members map[string]value, row *mapping.Row) bool {
 			return false
 		}
 	}
-	return hasOthers || hasID && (!listsOthers || len(members) == 1)
+	idSuffices := hasID && (!listsOthers || len(members) == 1)
+	return hasOthers || idSuffices
 }
 
 var plainMember = regexp.MustCompile(`^[\pL_@$][\pL_.-]{0,30}\d{0,3}[\pL_]{0,10}$`)
@@ -244,7 +245,7 @@ func compareOther(c mapping.Column, spec mapping.ColumnSpec, stored string, v va
 		_, understood = bytesOf(c, spec, v)
 	default:
 		isDocument := strings.HasPrefix(stored, "{") || strings.HasPrefix(stored, "[")
-		understood = understood || v.kind == composite && isDocument
+		understood = understood || (v.kind == composite && isDocument)
 	}
 
 	switch {
@@ -293,8 +294,8 @@ func isRounded(c mapping.Column, stored, cached string) bool {
 
 	// 32 bits cannot tell 1000000.01 from 1000000.00. So they explain a number only if the column could never have held it.
 	_, fraction, _ := strings.Cut(cached, ".")
-	mayBeFormerValue := c.Kind == mapping.KindInteger || c.Kind == mapping.KindDecimal && len(fraction) <= c.Scale
-	return roundsTo(exact) || !mayBeFormerValue && roundsTo(float64(float32(exact)))
+	mayBeFormerValue := c.Kind == mapping.KindInteger || (c.Kind == mapping.KindDecimal && len(fraction) <= c.Scale)
+	return roundsTo(exact) || (!mayBeFormerValue && roundsTo(float64(float32(exact))))
 }
 
 func isTime(c mapping.Column) bool {

@@ -38,7 +38,7 @@ func ObjectsOf(actual mapping.Actual) Objects {
 		document = withoutClasses(document)
 	}
 	object := objectIn(document)
-	if isKeyv(object) || len(object) == 1 && object["value"] != nil { // the second form has no expiry
+	if isKeyv(object) || (len(object) == 1 && object["value"] != nil) { // the second form has no expiry
 		document = object["value"]
 	}
 

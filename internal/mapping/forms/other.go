@@ -113,7 +113,9 @@ func otherDocument(m *mapping.Mapping, held []byte) string {
 	if spec.Group == nil {
 		held, shape = slices.Concat([]byte("["), held, []byte("]")), "object"
 	}
-	if json.Unmarshal(held, &objects) != nil || spec.Group == nil && (len(objects) != 1 || objects[0] == nil) {
+	err := json.Unmarshal(held, &objects)
+	isOneObject := len(objects) == 1 && objects[0] != nil
+	if err != nil || (spec.Group == nil && !isOneObject) {
 		return "a value that is not a JSON " + shape
 	}
 

@@ -23,7 +23,8 @@ func Diff(a, b Config) (settings []string) {
 		// JSON leaves out the functions that follow secrets.
 		former, _ := json.Marshal(reflect.ValueOf(a).FieldByIndex(field.Index).Interface())
 		next, _ := json.Marshal(reflect.ValueOf(b).FieldByIndex(field.Index).Interface())
-		if !slices.Equal(former, next) || (name == "sources" || name == "targets") && a.certificates != b.certificates {
+		hasNewCertificates := (name == "sources" || name == "targets") && a.certificates != b.certificates
+		if !slices.Equal(former, next) || hasNewCertificates {
 			settings = append(settings, name)
 		}
 	}

@@ -13,7 +13,8 @@ import (
 // Resolved returns the target with the parts of its address in their own settings, if addr is more than host:port. A
 // setting beside it takes precedence. ignored has the names of the options that only concern an application.
 func (t TargetConfig) Resolved() (_ TargetConfig, ignored []string, err error) {
-	if t.Addr == "" || strings.Contains(t.Addr, ":") && !strings.ContainsAny(t.Addr, "/@,=?") {
+	isHostAndPort := strings.Contains(t.Addr, ":") && !strings.ContainsAny(t.Addr, "/@,=?")
+	if t.Addr == "" || isHostAndPort {
 		return t, nil, nil
 	}
 

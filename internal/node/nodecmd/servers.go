@@ -152,7 +152,7 @@ func step(out io.Writer, name, format string, args ...any) {
 
 // printable keeps the names of a user's tables from moving the terminal's cursor.
 func printable(r rune) rune {
-	if r < ' ' || r >= 0x7f && r < 0xa0 {
+	if r < ' ' || (r >= 0x7f && r < 0xa0) {
 		return '?'
 	}
 	return r
