@@ -1,13 +1,16 @@
 #!/usr/bin/env bash
 # Vets the Go modules, and checks the source files that tools/unlinted.txt does not list: Go with staticcheck, Python with
 # ruff and mypy, JavaScript and TypeScript with eslint and tsc, Java with javac, PHP with phpcs, and Ruby with rubocop.
-# Missing tools are fetched once.
+# Missing tools are fetched once. In the product's Go files, it also refuses conditions that mix && and || without parentheses.
 set -euo pipefail
 unset CDPATH # with it, cd prints its target, and may choose another one
 
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 # shellcheck source=scripts/process.sh
 . "$REPOSITORY/scripts/process.sh"
+
+# These are tests and benchmarks, and the rules for the logs and backups of earlier releases, which are frozen.
+readonly MAY_MIX_OPERATORS='_test\.go$|/testdata/|^(bench|cluster_test)/|^fsm/(services_legacy_[a-z]+|legacy)\.go$|^internal/legacy/'
 
 main() {
 	local module code=0
@@ -18,6 +21,7 @@ main() {
 	STATICCHECK=$(GOWORK=off "$GO" -C tools tool -n staticcheck)
 	NEW=$(new_sources go)
 
+	check_conditions || code=$EXIT_FAILED
 	open_workspace
 	for module in $(modules); do
 		check_module "$module" || code=$EXIT_FAILED
@@ -38,6 +42,13 @@ sources() { find . \( -name '.?*' -o -name bin -o -name node_modules \) -prune -
 new_sources() {
 	local extension
 	for extension in "$@"; do sources "*.$extension"; done | grep -vxFf tools/unlinted.txt || true
+}
+
+check_conditions() {
+	local files program
+	mapfile -t files < <(grep -vE "$MAY_MIX_OPERATORS" <<<"$NEW")
+	printf '== lint conditions\n'
+	program=$(GOWORK=off "$GO" -C tools tool -n conditions) && "$program" "${files[@]}"
 }
 
 # check_language LANGUAGE EXTENSION... fetches no tools for a language without files.

@@ -2,7 +2,10 @@ module github.com/quiescehq/quiesce/tools
 
 go 1.26.0
 
-tool honnef.co/go/tools/cmd/staticcheck
+tool (
+	github.com/quiescehq/quiesce/tools/conditions
+	honnef.co/go/tools/cmd/staticcheck
+)
 
 require golang.org/x/crypto/x509roots/fallback v0.0.0-20261030153154-30a33513ff6d
 
