@@ -93,6 +93,7 @@ func TestOrphans_DataThatExistsOnlyInRedisOutlivesRepairs(t *testing.T) {
 	others := w.fillAccounts()
 	w.redis.Do("SET", "user:reader900", account(900)) // a worker will insert it
 	plan := w.Run(t, "quiesce cache adopt users --target cache --key 'user:{username}' --key 'user_{username}'")
+	plan.Want(t, 0) // after a failed adoption, the barrier would only say that the cache does not exist
 	w.awaitBarrier("users", nil)
 	w.wantKept(append(others, "user:reader900")...)
 	plan.Want(t, 0, "user:lock, user:next_id, user_cart_7, user_session_*) will stay", "(user:reader900) will stay unless you approve", "!"+sessionID)
