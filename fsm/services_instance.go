@@ -82,6 +82,7 @@ type Instance struct {
 	FirstIncarnation uint64 `cbor:"59,keyasint,omitempty" json:",omitempty"` // of its process, if it continues a lost instance
 	MayScaleAway     bool   `cbor:"62,keyasint,omitempty" json:",omitempty"` // its SIGTERM is recorded, see services_autoscaler.go
 	Release          string `cbor:"63,keyasint,omitempty" json:",omitempty"` // as it has reported it; empty if it has not
+	MayBeNew         bool   `cbor:"64,keyasint,omitempty" json:",omitempty"` // FirstIncarnation is only assumed, because it has the name of a lost instance
 
 	Keys        []RowRef           `cbor:"36,keyasint,omitempty"` // rows whose cache entries may be stale, as it reported at its end
 	Notes       []string           `cbor:"37,keyasint,omitempty"` // other unfinished work that it reported

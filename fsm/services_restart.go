@@ -44,6 +44,9 @@ func (s *services) advanceRestart(was Rollout) (asked bool) {
 		return false
 	}
 
+	// The end of a removed instance lowers the expected number, also if another instance has joined during its drain.
+	s.recordAvailable(was.Steps[was.Step].Service)
+
 	r := s.openRestart(was)
 	if !hasBegun {
 		r.begin()
@@ -105,7 +108,8 @@ func (r restartRun) begin() {
 			r.noteLost(v)
 		}
 	}
-	r.IsIdle = r.s.isIdle(service)
+	isAwaited := r.step.WentDown && r.s.expected(service) > 0
+	r.IsIdle = r.s.isIdle(service) && !isAwaited
 
 	plan := r.s.planStep(r.p.Rules, service.Name)
 	r.CanarySize, r.SuspectsJoin = plan.canarySize, plan.suspectsJoin
@@ -279,8 +283,7 @@ func (r restartRun) mayStop(c census, m member) bool {
 	}
 
 	// Standbys are no part of the wanted number, so they need a count of their own.
-	mayBeStandby := !m.hasServed && !m.isSuspect
-	if standbysDown := c.leavingUnready + max(0, c.standbys-c.standing); mayBeStandby && limit > 0 && standbysDown >= limit {
+	if standbysDown := c.leavingUnready + max(0, c.standbys-c.standing); m.isWaitingStandby() && limit > 0 && standbysDown >= limit {
 		return false
 	}
 
@@ -425,7 +428,7 @@ type suspicion struct {
 
 // suspects reports whether an instance may run the release of an unsuccessful rollout.
 func (r Record) suspects(v Instance) bool {
-	return r.Suspicion != nil && v.started() > r.Suspicion.First
+	return r.Suspicion != nil && v.latestStart() > r.Suspicion.First
 }
 
 // recordSuspicion updates the record of each service of a restart that has ended. That includes those that it has not reached, because

@@ -88,8 +88,11 @@ type member struct {
 	isAvailable, isStopping, isSuspect bool
 	isOutOfService                     bool // it is not ready, fails its ready check, or is paused
 	isUnsettled                        bool // it has only just started, and the next seconds show whether it serves or stands by
-	hasServed                          bool
+	hasServed, mayBeNew                bool
 }
+
+// isWaitingStandby reports whether an outdated instance may be a standby that no rollout has restarted yet.
+func (m member) isWaitingStandby() bool { return !m.hasServed && !m.isSuspect && !m.mayBeNew }
 
 // census is the present state of a service in a restart.
 type census struct {
@@ -105,7 +108,7 @@ type census struct {
 	suspects       int      // outdated suspects
 	neverReady     int      // outdated instances that have never been ready, such as standbys
 	leavingUnready int      // those of them that were asked to stop
-	waitingUnready int      // those of them that were not, and are no suspects
+	waitingUnready int      // those of them that were not, and may be standbys
 	awaitedUntil   uint64   // until when an outdated instance is awaited that was lost
 
 	fresh     []member // the new instances
@@ -149,7 +152,7 @@ func (r restartRun) takeCensus() (c census) {
 	spared, serving := 0, 0
 	r.s.Members(c.Name, func(v Instance) bool {
 		m := member{id: v.ID, name: v.Name, started: v.started(), isAvailable: v.Available() && v.Crash == "", isStopping: v.Ticket != 0,
-			isSuspect: record.suspects(v), isOutOfService: v.outOfService() || v.State == InstancePaused, hasServed: v.Served}
+			isSuspect: record.suspects(v), isOutOfService: v.outOfService() || v.State == InstancePaused, hasServed: v.Served, mayBeNew: v.MayBeNew}
 		if m.hasServed && !m.isStopping {
 			serving++
 		}
@@ -157,7 +160,7 @@ func (r restartRun) takeCensus() (c census) {
 		switch {
 		case !r.p.isOutdated(r.step, v):
 			r.countNew(&c, &v, m)
-		case !slices.Contains(r.Spared, m.started):
+		case m.isStopping || !slices.Contains(r.Spared, m.started):
 			c.countOutdated(m)
 			if v.State == InstanceQueued && v.Rollout == r.p.ID {
 				c.queued++
@@ -215,7 +218,7 @@ func (c *census) countOutdated(m member) {
 	switch {
 	case m.isStopping:
 		c.leavingUnready++
-	case !m.isSuspect:
+	case m.isWaitingStandby():
 		c.waitingUnready++
 	}
 }
@@ -297,7 +300,10 @@ func inStopOrder(a, b member) int {
 // that each has since ended only as planned. A name that comes back continues its life.
 func (r restartRun) countRecycled(c *census) {
 	c.proven = c.available
-	if len(r.Recycled) == 0 {
+
+	// A new instance that is stopping will not end as planned, and it may be the one that has followed a recycled worker.
+	isStopping := func(m member) bool { return m.isStopping }
+	if len(r.Recycled) == 0 || slices.ContainsFunc(c.fresh, isStopping) {
 		return
 	}
 
@@ -386,9 +392,9 @@ func (s *services) isIdle(service Service) bool {
 		return true
 	}
 	last := ended[0]
-	isRestarting := last.AwaitedUntil != 0 && !last.signalled()
+	isRestarting := func(v Instance) bool { return v.AwaitedUntil != 0 && !v.signalled() }
 	wasAccepted := last.Counted && s.expected(service) == 0
-	return !isRestarting && (last.Crash == "" || wasAccepted)
+	return !slices.ContainsFunc(ended, isRestarting) && (last.Crash == "" || wasAccepted)
 }
 
 // lastEnded returns the ended instances of a service that the state still has, the latest first.
@@ -425,6 +431,14 @@ func sooner(a, b uint64) uint64 {
 
 // started returns the first incarnation of the instance's process.
 func (v Instance) started() uint64 { return cmp.Or(v.FirstIncarnation, v.Incarnation) }
+
+// latestStart returns the latest incarnation with which the instance's process may have started.
+func (v Instance) latestStart() uint64 {
+	if v.MayBeNew {
+		return v.Incarnation
+	}
+	return v.started()
+}
 
 // outOfService reports whether a live instance does not serve, so that it may stop without room in the budget.
 func (v Instance) outOfService() bool { return v.Failing != "" || v.State == InstanceRegistered }

@@ -31,7 +31,7 @@ func (s *services) restartSawStart(v Instance) Instance {
 		// the same process.
 		lost, _ := s.instances.get(r.Lost[i].ID)
 		if v.FirstIncarnation == 0 && lost.EndedAt != s.counters.Now {
-			v.FirstIncarnation = max(1, lost.started())
+			v.FirstIncarnation, v.MayBeNew = max(1, lost.started()), true
 			v = s.putInstance(v)
 		}
 		r.Lost = slices.Delete(r.Lost, i, i+1)
@@ -121,6 +121,7 @@ func (r restartRun) fail(v Instance, why string) {
 func (s *services) restartSawEnd(v Instance) {
 	r, ok := s.restartOf(v.Service)
 	if !ok {
+		s.noteEndBeforeStep(v)
 		return
 	}
 
@@ -135,6 +136,23 @@ func (s *services) restartSawEnd(v Instance) {
 		r.Removed++
 	}
 	r.store()
+}
+
+// noteEndBeforeStep records why a service that a restart has yet to reach has no instance left. Its release is installed already, and may
+// be what keeps it down. By the time of its step, the state may have forgotten the ended instances.
+func (s *services) noteEndBeforeStep(v Instance) {
+	p, _ := s.rollouts.get(s.working[v.Service])
+	at := slices.IndexFunc(p.Steps, func(step RolloutStep) bool { return step.Service == v.Service })
+	if !p.Counts || p.Steps[at].Begun || s.members.count(v.Service) > 0 {
+		return
+	}
+
+	// A SIGTERM does not show that the service is meant to stay down.
+	if wentDown := !v.removed() && !v.finished(IntentRemove); wentDown != p.Steps[at].WentDown {
+		p = p.own()
+		p.Steps[at].WentDown = wentDown
+		s.putRollout(p)
+	}
 }
 
 func (r restartRun) noteOutdatedEnd(v Instance) {
@@ -200,15 +218,16 @@ func (r restartRun) noteNewEnd(v Instance) {
 	case v.finished(IntentRestart) && v.Counted:
 		r.noteRecycled(v)
 		return
-	case !v.Served:
+	}
+
+	// This instance may be the one that has followed a recycled worker, and nothing says which.
+	r.Recycled = nil
+	if !v.Served {
 		if !v.removed() && !v.signalled() {
 			r.EndedEarly = v.Name
 		}
 		return
 	}
-
-	// This instance may be the one that has followed a recycled worker, and nothing says which.
-	r.Recycled = nil
 
 	// Once the release has proved itself, a SIGTERM may be a scale-down. If it is none, the wanted number still misses the instance.
 	c := r.takeCensus()

@@ -237,12 +237,16 @@ func (r restartRun) sayNotReady(c census) string {
 		return clipError(c.Name + "/" + r.EndedEarly + " has started, but ended before it was ready")
 	}
 
+	hasTooFewProcesses := len(c.outdated)+len(c.fresh) < c.wanted
+
 	// A standby is not ready either, but that matters only if too few instances serve.
 	for _, m := range c.fresh {
 		v, _ := r.s.instances.get(m.id)
+		hasHadItsTime := r.s.counters.Now >= v.History[0].At+c.RestartWaitMs
 		switch {
 		case m.hasServed && v.Failing != "":
 			return clipError(c.Name + "/" + v.Name + " fails its ready check: " + v.Failing)
+		case !hasHadItsTime && hasTooFewProcesses: // it has only just started, and does not explain the shortage
 		case !m.hasServed && (slices.Contains(c.starting, m.id) || c.proven < c.wanted):
 			return clipError(c.Name + "/" + v.Name + " has started, but did not become ready in time" + because(v.Failing))
 		}

@@ -119,6 +119,9 @@ type RolloutStep struct {
 	MayShrink    bool    `cbor:"12,keyasint,omitempty" json:",omitempty"` // there is a reason why fewer new instances may come than it has targets
 
 	Progress *progress `cbor:"13,keyasint,omitempty" json:",omitempty"` // only for a rollout with Counts, once the step has begun
+
+	// WentDown means that the service's last instance has ended without being removed, while a rollout with Counts worked on an earlier step.
+	WentDown bool `cbor:"14,keyasint,omitempty" json:",omitempty"`
 }
 
 // Failures returns how many failures the rollout has counted in all its steps.

@@ -59,7 +59,6 @@ type fleet struct {
 	mistaken  int      // how many of them a rollout may have taken for a scale-down
 	shrunk    bool     // it was scaled down without a declaration
 
-	scaledUpAt      int
 	hasShownStandby bool // a rollout since the last success has stopped a standby that had run beside an available instance
 }
 

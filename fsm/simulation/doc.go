@@ -4,7 +4,8 @@
 // these properties must hold:
 //
 //	good      A good release succeeds at its first attempt, whatever the former release does. Then no outdated process runs.
-//	          After a scale-down that nobody has declared it may fail, if it says what to declare.
+//	          After a scale-down that nobody has declared it may fail, if it says what to declare. It waits for as long as
+//	          workers that recycle themselves use up the budget.
 //	bad       A bad release fails.
 //	confined  However often a bad release is retried, rollouts put it on no more healthy instances than the canary or the first wave has.
 //	rollback  A rollback replaces the bad instances first, and succeeds at its first attempt.

@@ -69,6 +69,11 @@ func (f *fleet) disturb() {
 		return
 	}
 
+	// The outcome of a rollout is checked at the end of the second, so nothing may happen in between.
+	if rollout, _ := f.state.Rollout(f.rollout); rollout.EndedAt != 0 {
+		return
+	}
+
 	s := f.slots[f.IntN(len(f.slots))]
 	p := s.process
 	listens := !s.removed && !p.ended && f.now > p.silentUntil
@@ -89,7 +94,7 @@ func (f *fleet) disturb() {
 	case f.oneIn(2) && f.size() < instancesMax:
 		f.log("%s is scaled up", f.budget.Name)
 		f.addSlot()
-		f.unproven, f.scaledUpAt = f.unproven+1, f.now
+		f.unproven++
 		f.declareSize()
 	case listens && f.size()-1 > f.required(f.size()-1) && p.row.Ticket == 0:
 		f.scaleDown(s)

@@ -103,6 +103,9 @@ func (w *world) checkOutcome(p fsm.Rollout) {
 	if slices.ContainsFunc(w.fleets, func(f *fleet) bool { return f.installed.undoes != nil }) {
 		property = rollbackWorks
 	}
+	if w.fleets[p.Step].isStarvedByRecycling(p) {
+		return
+	}
 	if p.State != fsm.RolloutSucceeded {
 		w.violate(property, "the rollout of a good release has not succeeded")
 		return
@@ -119,6 +122,14 @@ func (w *world) checkOutcome(p fsm.Rollout) {
 	}
 }
 
+// isStarvedByRecycling reports whether the operator has given up on a rollout that waited for the budget, because new workers that
+// recycle themselves had used it up.
+func (f *fleet) isStarvedByRecycling(p fsm.Rollout) bool {
+	isWaiting := func(old *process) bool { return f.isOutdated(old) && old.row.Available() }
+	hasNoRoom := f.state.Occupancy(f.budget.Name).Room == 0
+	return p.State == fsm.RolloutCancelled && f.installed.does == recycles && hasNoRoom && slices.ContainsFunc(f.sessions, isWaiting)
+}
+
 func (f *fleet) checkComplete(p fsm.Rollout) {
 	if n := f.serving(f.installed); n < f.wants()-f.unknowable(p)-f.tolerated() {
 		f.violate(noneIsMissing, "the rollout has succeeded with %d of %d instances", n, f.wants())
@@ -127,17 +138,14 @@ func (f *fleet) checkComplete(p fsm.Rollout) {
 
 // unknowable returns how many instances may be missing without any evidence.
 func (f *fleet) unknowable(p fsm.Rollout) (n int) {
-	// A service whose instances have all got SIGTERM may have been stopped on purpose. The command line warns of its empty step.
+	// A service whose instances have all got SIGTERM before the rollout may have been stopped on purpose. The command line warns of its empty step.
 	if step := p.Steps[slices.Index(f.fleets, f)]; step.Begun && len(step.Targets) == 0 && f.evictions > 0 {
 		return f.size()
 	}
 
-	// The user has declared that the service can do without its surplus. A scale-up may have followed the success within a second.
+	// The user has declared that the service can do without its surplus.
 	if f.budget.Replicas > 0 {
-		if f.scaledUpAt == f.now {
-			n++
-		}
-		return n + f.surplus
+		return f.surplus
 	}
 
 	// A restart by SIGTERM that never ends looks like a scale-down, and the user has declared an autoscaler.
