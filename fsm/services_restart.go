@@ -94,7 +94,7 @@ func (p Rollout) isOutdated(step *RolloutStep, v Instance) bool {
 // isThrough is rule 2.
 func (r restartRun) isThrough(c census) bool {
 	isPastCanary := r.p.State == RolloutRunning && r.p.Stage == StageWaves
-	return isPastCanary && len(c.outdated) == 0 && c.awaitedUntil == 0 && c.lacking() == 0
+	return isPastCanary && len(c.outdated) == 0 && c.awaitedUntil == 0 && c.lacking() == 0 && !c.isProofInDoubt()
 }
 
 func (r restartRun) begin() {
@@ -108,7 +108,7 @@ func (r restartRun) begin() {
 			r.noteLost(v)
 		}
 	}
-	isAwaited := r.step.WentDown && r.s.expected(service) > 0
+	isAwaited := r.step.WentDown && r.s.expected(service) > 0 && service.RestartWaitMs > 0
 	r.IsIdle = r.s.isIdle(service) && !isAwaited
 
 	plan := r.s.planStep(r.p.Rules, service.Name)
@@ -319,7 +319,7 @@ func (r restartRun) isOverdue(c census) bool {
 	isWaiting := c.missing() > 0 || r.Owed > c.stopping+c.coming
 
 	switch {
-	case !isWaiting:
+	case !isWaiting, c.isProofInDoubt():
 		r.DueAt, r.LeastWork, r.EndedEarly = 0, 0, ""
 		return false
 	case r.DueAt == 0 || workLeft < r.LeastWork:

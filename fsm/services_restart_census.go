@@ -133,6 +133,12 @@ func (c census) lacking() int {
 	return max(c.overtaken, c.wanted+c.surplus-c.proven, c.wanted+c.standbys-c.proven-c.standing)
 }
 
+// isProofInDoubt reports whether the count relies on recycled workers while a new instance is stopping. That instance will not end as
+// planned, and may be the one that has followed such a worker.
+func (c census) isProofInDoubt() bool {
+	return c.proven > c.available && slices.ContainsFunc(c.fresh, func(m member) bool { return m.isStopping })
+}
+
 // missing returns how many instances the platform has yet to start, or to get ready.
 func (c census) missing() int {
 	present := len(c.outdated) + max(c.proven, c.available+c.coming) // a worker that is coming back may be proven already
@@ -157,10 +163,11 @@ func (r restartRun) takeCensus() (c census) {
 			serving++
 		}
 
+		isRestarting := m.isStopping && !v.removed()
 		switch {
 		case !r.p.isOutdated(r.step, v):
 			r.countNew(&c, &v, m)
-		case m.isStopping || !slices.Contains(r.Spared, m.started):
+		case isRestarting || !slices.Contains(r.Spared, m.started):
 			c.countOutdated(m)
 			if v.State == InstanceQueued && v.Rollout == r.p.ID {
 				c.queued++
@@ -300,10 +307,7 @@ func inStopOrder(a, b member) int {
 // that each has since ended only as planned. A name that comes back continues its life.
 func (r restartRun) countRecycled(c *census) {
 	c.proven = c.available
-
-	// A new instance that is stopping will not end as planned, and it may be the one that has followed a recycled worker.
-	isStopping := func(m member) bool { return m.isStopping }
-	if len(r.Recycled) == 0 || slices.ContainsFunc(c.fresh, isStopping) {
+	if len(r.Recycled) == 0 {
 		return
 	}
 
@@ -392,9 +396,9 @@ func (s *services) isIdle(service Service) bool {
 		return true
 	}
 	last := ended[0]
-	isRestarting := func(v Instance) bool { return v.AwaitedUntil != 0 && !v.signalled() }
+	isRestarting := last.AwaitedUntil != 0 && !last.signalled()
 	wasAccepted := last.Counted && s.expected(service) == 0
-	return !slices.ContainsFunc(ended, isRestarting) && (last.Crash == "" || wasAccepted)
+	return !isRestarting && (last.Crash == "" || wasAccepted)
 }
 
 // lastEnded returns the ended instances of a service that the state still has, the latest first.

@@ -147,8 +147,9 @@ func (s *services) noteEndBeforeStep(v Instance) {
 		return
 	}
 
-	// A SIGTERM does not show that the service is meant to stay down.
-	if wentDown := !v.removed() && !v.finished(IntentRemove); wentDown != p.Steps[at].WentDown {
+	// A SIGTERM during the rollout does not show that the service is meant to stay down.
+	wasStoppedBefore := v.Ticket != 0 && v.Ticket < p.Steps[0].Since
+	if wentDown := !wasStoppedBefore && !v.removed() && !v.finished(IntentRemove); wentDown != p.Steps[at].WentDown {
 		p = p.own()
 		p.Steps[at].WentDown = wentDown
 		s.putRollout(p)

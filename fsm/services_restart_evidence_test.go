@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
 
 // In these tests, an instance ends or starts for a reason of its own while a restart runs.
 
@@ -15,6 +19,14 @@ func (h *hosts) replaceLost(host int) string {
 	h.expire(h.current[host])
 	h.pass(1)
 	return h.register(host)
+}
+
+func (h *hosts) wantCause(text string) {
+	h.t.Helper()
+	p, _ := h.Rollout(h.rollout)
+	if got := fmt.Sprint(h.WhyRollout(p)); !strings.Contains(got, text) {
+		h.t.Fatalf("got the explanation %s, want one with %q", got, text)
+	}
 }
 
 func TestRestart_RecycledWorkerDoesNotCountOnceItsSuccessorIsStopped(t *testing.T) {
@@ -43,18 +55,56 @@ func TestRestart_RecycledWorkerDoesNotCountOnceItsSuccessorIsStopped(t *testing.
 	}
 }
 
-func TestRestart_ServiceIsNotIdleWhileACrashedInstanceIsAwaited(t *testing.T) {
+func TestRestart_SlowDrainOfOneWorkerDoesNotMakeTheOthersMissing(t *testing.T) {
 	t.Parallel()
-	h := newHosts(t, PutService{Replicas: 2}, 2)
-	h.crash(h.current[0])
+	h := newHosts(t, PutService{Replicas: 3, MaxUnavailable: 3}, 3)
+	h.startAnother(RolloutRules{})
+	h.restart(0, 1)
+	h.addHost()
+	h.pass(testMinReadyMs)
+	h.recycle(0)
+	h.do(DrainInstance{ID: h.current[3], Intent: IntentRestart})
+	h.exit(2)
+
+	// One of the workers is always between two lives.
+	for turn := range 4 {
+		h.pass(testMinReadyMs, RestartWaitDefaultMs/2)
+		h.recycle((turn + 1) % 2)
+		h.start(turn % 2)
+	}
+	h.wantHosts(RolloutRunning, "", 3)
+	h.wantCause("svc/h3")
+}
+
+func TestRestart_ServiceThatWasStoppedBeforeTheRolloutIsSkipped(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{}, 2)
+	h.recycle(0)
 	h.pass(1)
 	h.sigterm(1)
-	h.do(PutService{Name: "svc", Replicas: 1})
-
 	h.startAnother(RolloutRules{})
-	h.wantHosts(RolloutRunning, "")
-	h.pass(RestartWaitDefaultMs)
-	h.wantHosts(RolloutFailed, "svc has 0 of 1 instance")
+	h.wantHosts(RolloutSucceeded, "")
+	h.wantTargets()
+}
+
+func TestRestart_ProbeLoopIsNamedAlthoughAnotherHostIsMissing(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 4, MaxUnavailable: 2}, 4)
+	h.startAnother(RolloutRules{})
+	h.exit(0)
+	h.exit(1)
+	h.register(0)
+	for range 4 {
+		h.pass(RestartWaitDefaultMs / 2)
+		if p, _ := h.Rollout(h.rollout); p.EndedAt != 0 {
+			break
+		}
+		h.pass(1)
+		h.sigterm(0)
+		h.register(0)
+	}
+	h.pass(RestartWaitDefaultMs / 2)
+	h.wantHosts(RolloutFailed, "svc/h0 has started, but did not become ready")
 }
 
 func TestRestart_WantsTheInstanceThatHasJoinedDuringARemoval(t *testing.T) {
@@ -74,42 +124,56 @@ func TestRestart_WantsTheInstanceThatHasJoinedDuringARemoval(t *testing.T) {
 	h.wantHosts(RolloutFailed, "svc has 2 of 3 instances")
 }
 
-func TestRestart_InstanceThatWasLeftAloneDoesNotCountWhileItIsStopping(t *testing.T) {
+func TestRestart_InstanceThatWasLeftAloneIsAwaitedIfItsPlatformRestartsIt(t *testing.T) {
 	t.Parallel()
-	h := newHosts(t, PutService{}, 2)
-	h.startAnother(RolloutRules{})
-	h.do(UndoDrain{ID: h.current[0]})
-	h.exit(1)
-	h.start(1)
+	for _, intent := range []string{IntentRestart, IntentRemove} {
+		h := newHosts(t, PutService{}, 2)
+		h.startAnother(RolloutRules{})
+		h.do(UndoDrain{ID: h.current[0]})
+		h.exit(1)
+		h.start(1)
 
-	h.do(DrainInstance{ID: h.current[0], Intent: IntentRestart, KillInMs: 1})
-	h.pass(testMinReadyMs)
-	h.wantHosts(RolloutRunning, "", 0)
+		h.do(DrainInstance{ID: h.current[0], Intent: intent, KillInMs: 1})
+		h.pass(testMinReadyMs)
+		if intent == IntentRemove {
+			h.wantHosts(RolloutSucceeded, "", 0)
+			continue
+		}
 
-	h.restart(0)
-	h.wantHosts(RolloutSucceeded, "")
+		h.wantHosts(RolloutRunning, "", 0)
+		h.wantCause("svc/h0")
+		h.restart(0)
+		h.wantHosts(RolloutSucceeded, "")
+	}
 }
 
 func TestRestart_LaterServiceThatHasGoneDownIsAwaitedUnlessItWasRemoved(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		isAsked   bool
-		intent    string
-		isAwaited bool
+		isAsked, isAskedBefore bool
+		intent                 string
+		restartWaitMs          *uint64
+		isAwaited              bool
 	}{
-		"recycled":   {intent: IntentRestart, isAwaited: true},
-		"plain exit": {isAwaited: true},
-		"job":        {intent: IntentRemove},
-		"SIGTERM":    {isAsked: true, intent: IntentRestart, isAwaited: true},
-		"removed":    {isAsked: true, intent: IntentRemove},
+		"recycled":                   {intent: IntentRestart, isAwaited: true},
+		"plain exit":                 {isAwaited: true},
+		"SIGTERM":                    {isAsked: true, intent: IntentRestart, isAwaited: true},
+		"job":                        {intent: IntentRemove},
+		"removed":                    {isAsked: true, intent: IntentRemove},
+		"SIGTERM before the rollout": {isAskedBefore: true},
+		"no restart wait":            {restartWaitMs: new(uint64(0))},
 	} {
 		for _, firstStepMs := range []uint64{RestartWaitDefaultMs, 2 * instanceKeepMs} {
 			t.Run(name, func(t *testing.T) {
 				h := newHosts(t, PutService{}, 1)
-				h.do(PutService{Name: "worker", MinReadyMs: new(uint64(testMinReadyMs))})
+				h.do(PutService{Name: "worker", MinReadyMs: new(uint64(testMinReadyMs)), RestartWaitMs: c.restartWaitMs})
 				h.do(RegisterInstance{ID: "w", Session: "w", Service: "worker", Name: "w", TTLMs: 10_000})
 				h.do(SetInstanceReady{ID: "w", Incarnation: h.incarnation("w")})
 				h.pass(testMinReadyMs)
+				if c.isAskedBefore {
+					h.do(DrainInstance{ID: "w", Intent: IntentRestart, KillInMs: 1})
+				}
+
 				h.rollout = must(t, h.State, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc", "worker"}})).Rollout.ID
 				h.exit(0)
 				h.start(0)
@@ -123,14 +187,18 @@ func TestRestart_LaterServiceThatHasGoneDownIsAwaitedUnlessItWasRemoved(t *testi
 				h.do(end)
 				h.pass(firstStepMs)
 				h.do(ResumeRollout{ID: h.rollout})
-				if !c.isAwaited {
-					h.wantHosts(RolloutSucceeded, "")
+				if c.isAwaited {
+					h.wantHosts(RolloutRunning, "")
+					h.pass(RestartWaitDefaultMs)
+					h.wantHosts(RolloutFailed, "worker has 0 of 1 instance")
 					return
 				}
 
-				h.wantHosts(RolloutRunning, "")
-				h.pass(RestartWaitDefaultMs)
-				h.wantHosts(RolloutFailed, "worker has ")
+				// Clients warn of a step without targets.
+				h.wantHosts(RolloutSucceeded, "")
+				if p, _ := h.Rollout(h.rollout); len(p.Steps[1].Targets) > 0 {
+					t.Errorf("got the targets %v for the service that is down, want none", p.Steps[1].Targets)
+				}
 			})
 		}
 	}

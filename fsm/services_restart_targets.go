@@ -237,7 +237,8 @@ func (r restartRun) sayNotReady(c census) string {
 		return clipError(c.Name + "/" + r.EndedEarly + " has started, but ended before it was ready")
 	}
 
-	hasTooFewProcesses := len(c.outdated)+len(c.fresh) < c.wanted
+	// Workers that recycle themselves start all the time. One that has only just started does not explain why a process is missing.
+	lacksRecyclingWorker := len(r.Recycled) > 0 && len(c.outdated)+len(c.fresh) < c.wanted
 
 	// A standby is not ready either, but that matters only if too few instances serve.
 	for _, m := range c.fresh {
@@ -246,7 +247,7 @@ func (r restartRun) sayNotReady(c census) string {
 		switch {
 		case m.hasServed && v.Failing != "":
 			return clipError(c.Name + "/" + v.Name + " fails its ready check: " + v.Failing)
-		case !hasHadItsTime && hasTooFewProcesses: // it has only just started, and does not explain the shortage
+		case lacksRecyclingWorker && !hasHadItsTime:
 		case !m.hasServed && (slices.Contains(c.starting, m.id) || c.proven < c.wanted):
 			return clipError(c.Name + "/" + v.Name + " has started, but did not become ready in time" + because(v.Failing))
 		}

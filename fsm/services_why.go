@@ -321,7 +321,7 @@ func (s *services) WhyRollout(p Rollout) Why {
 	case p.Stage == StageObserving:
 		w.Children = append(w.Children, Why{Text: "It observes the canary before it continues.", Ends: p.ObserveTo})
 	}
-	causes := append(s.whyTargets(p, step), s.whyNewAreDown(p, step)...)
+	causes := append(s.whyTargets(p, step), s.whyOthersAreDown(p, step)...)
 
 	// If the rollout waits for an instance that it has not stopped, the service may have been scaled down.
 	isWaiting := len(causes) == 0 || slices.ContainsFunc(step.Targets, func(t RolloutTarget) bool { return t.State == TargetWaiting })
@@ -335,17 +335,19 @@ func (s *services) WhyRollout(p Rollout) Why {
 	return w
 }
 
-// whyNewAreDown explains the new instances that are paused or fail their ready check, unless a target names them already. They count
-// against the wave, and the step cannot succeed without them.
-func (s *services) whyNewAreDown(p Rollout, step RolloutStep) (out []Why) {
+// whyOthersAreDown explains the instances that the step will not restart, and that are paused, failing or stopping, unless a target
+// names them already. They count against the wave, and the step cannot succeed without them.
+func (s *services) whyOthersAreDown(p Rollout, step RolloutStep) (out []Why) {
 	if step.Progress == nil {
 		return nil
 	}
 
 	s.Members(step.Service, func(v Instance) bool {
-		isDown := v.State == InstancePaused || v.Served && v.Failing != ""
+		isFailing := v.Served && v.Failing != ""
+		isNewAndDown := !p.isOutdated(&step, v) && (v.State == InstancePaused || isFailing || v.Ticket != 0)
+		isSparedAndStopping := slices.Contains(step.Progress.Spared, v.started()) && v.Ticket != 0 && !v.removed()
 		isNamed := func(t RolloutTarget) bool { return t.State == TargetWaiting && t.Successor == v.ID }
-		if isDown && !p.isOutdated(&step, v) && !slices.ContainsFunc(step.Targets, isNamed) {
+		if (isNewAndDown || isSparedAndStopping) && !slices.ContainsFunc(step.Targets, isNamed) {
 			out = append(out, s.WhyInstance(v))
 		}
 		return true
