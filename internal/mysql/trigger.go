@@ -33,6 +33,9 @@ type TriggerSpec struct {
 	Columns     []string // besides the key columns: an UPDATE that changes none of these columns writes nothing
 	EveryUpdate bool     // write for each UPDATE
 
+	// Present has the columns as they are now, so that a check notices triggers that were written for other types. It may be empty.
+	Present []mapping.Column
+
 	Embedded []TriggerSpec // tables whose rows name the key of their parent
 
 	part string // tells the triggers of an embedded table from others on the same table

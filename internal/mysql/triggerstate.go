@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // storedTrigger is a trigger as the server has it.
@@ -126,10 +128,14 @@ func (spec TriggerSpec) uncovered(found map[string]storedTrigger) string {
 		return "its triggers report other key columns than the mapping has"
 	}
 	for _, column := range spec.key() {
-		var named bool
-		if _, insert, named = strings.Cut(insert, "NEW."+quote(column)); !named {
+		conversion, rest, named := strings.Cut(insert, "NEW."+quote(column))
+		if !named {
 			return "its triggers report other key columns than the mapping has"
 		}
+		if spec.misreads(column, conversion) {
+			return "its triggers were written for another type of column " + column + ", so changes are missed"
+		}
+		insert = rest
 	}
 
 	if conditional := strings.Contains(update, "SET same = ") || strings.HasPrefix(update, "IF NOT ("); !conditional {
@@ -144,4 +150,17 @@ func (spec TriggerSpec) uncovered(found map[string]storedTrigger) string {
 		}
 	}
 	return ""
+}
+
+// misreads reports whether a key column has changed between text and bytes since a trigger got its conversion. The trigger then names
+// another row, or none, without any error. The triggers of all releases write bytes, and only bytes, in hexadecimal.
+func (spec TriggerSpec) misreads(column, conversion string) bool {
+	at := slices.IndexFunc(spec.Present, func(c mapping.Column) bool { return c.Table == "" && c.Name == column })
+	if at < 0 {
+		return false
+	}
+
+	const hexadecimal = "HEX("
+	wanted := keyPart(spec.Present[at])
+	return wanted != "" && strings.Contains(wanted, hexadecimal) != strings.Contains(conversion, hexadecimal)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -165,7 +166,11 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 		return way, origin{table: wrong}, err
 	}
 
-	triggers, err := outbox.Triggers(ctx, mysql.TriggerSpecOf(record.Name, spec))
+	needed := mysql.TriggerSpecOf(record.Name, spec)
+	if err := json.Unmarshal(record.Columns, &needed.Present); err != nil {
+		return way, found, err
+	}
+	triggers, err := outbox.Triggers(ctx, needed)
 	if err != nil {
 		return way, found, err
 	}
