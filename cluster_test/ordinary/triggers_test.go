@@ -9,7 +9,7 @@ import (
 
 const pagesWithTriggers = "pages: {adopt: ['pages:{k}'], way: trigger, repeat_after_ms: 1000}"
 
-// A trigger writes bytes in hexadecimal and a text as it is. After a migration between the two, it names other rows, or none.
+// A trigger converts a key column according to its type. After some migrations, it names other rows, or none.
 func TestTriggers_ThatMisreadAMigratedKeyColumnLeaveNoStaleKey(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
@@ -24,6 +24,7 @@ func TestTriggers_ThatMisreadAMigratedKeyColumnLeaveNoStaleKey(t *testing.T) {
 	}{
 		{"the new form of bytes is confirmed", "CHAR(36)", uuid, toBytes, "pages:" + digits, false},
 		{"the new form of a text is confirmed", "VARBINARY(9)", "abc", []string{"ALTER TABLE pages MODIFY k VARCHAR(9)"}, "pages:abc", false},
+		{"a number has become bits", "INT", "49", []string{"ALTER TABLE pages MODIFY k BIT(8)"}, "pages:49", false},
 		{"the advice of the status comes first", "CHAR(36)", uuid, toBytes, "pages:" + digits, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {

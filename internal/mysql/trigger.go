@@ -17,8 +17,6 @@ const (
 	triggerPrefix     = "quiesce_"
 	standInSuffix     = "_"
 	triggerHashDigits = 12
-	keyRunesKept      = 256 // one more than a key may have: the relay sets longer keys aside, so that the application's statement does not fail
-	keyBytesKept      = 512 // the same for longer binary columns
 )
 
 // ErrTrigger means that a mapping cannot have triggers.
@@ -224,29 +222,6 @@ type triggerWriter struct {
 	spec    TriggerSpec
 	columns map[string]mapping.Column
 	key     []string
-}
-
-// keyPart returns the expression for a column's part of the key; %s is the column. JSON_ARRAY turns text into a string,
-// and NULL into null.
-func keyPart(c mapping.Column) string {
-	switch c.Base() {
-	case "bit", "year":
-		return "CAST(%s + 0 AS CHAR CHARACTER SET utf8mb4)"
-	case "timestamp": // in UTC, whatever time zone the application's session has
-		utc := "TIMESTAMP'1970-01-01 00:00:00' + INTERVAL UNIX_TIMESTAMP(%s) SECOND"
-		return fmt.Sprintf("CAST(CAST(%s AS DATETIME(%d)) AS CHAR CHARACTER SET utf8mb4)", utc, c.Fsp)
-	case "tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "date", "time", "datetime", "uuid", "inet4", "inet6":
-		return "CAST(%s AS CHAR CHARACTER SET utf8mb4)"
-	case "char", "varchar", "enum", "set":
-		return fmt.Sprintf("LEFT(CONVERT(%%s USING utf8mb4), %d)", keyRunesKept)
-	case "binary", "varbinary":
-		kept := keyRunesKept
-		if c.Length >= kept {
-			kept = keyBytesKept
-		}
-		return fmt.Sprintf("CONVERT(LOWER(HEX(LEFT(%%s, %d))) USING utf8mb4)", kept)
-	}
-	return ""
 }
 
 func (w triggerWriter) check() error {

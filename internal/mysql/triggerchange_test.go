@@ -2,9 +2,11 @@ package mysql_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -88,5 +90,73 @@ func TestTriggers_AreMovedAfterTheTableWasSwapped(t *testing.T) {
 	f.wrote("after they were moved", `items ["1"] - -`)
 	if left, err := schema.OutboxTriggers(t.Context()); err != nil || len(left) != 3 {
 		t.Errorf("triggers: %v, %v", left, err)
+	}
+}
+
+// New triggers show how a key must be written. After a migration of the key column, the check must report the old triggers if they write
+// it in another way, and only then.
+func TestTriggerState_ReportsExactlyTheTriggersThatMisreadAMigratedKey(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const noon, uuid = "'2024-02-29 12:00:00'", "'6ccd780c-baba-1026-9564-5b8c656024db'"
+	type migration struct{ from, to, value string }
+	migrations := []migration{
+		{"INT", "BIGINT UNSIGNED", "7"},
+		{"INT", "VARCHAR(40)", "'007'"},
+		{"INT", "YEAR", "2024"},
+		{"INT", "BIT(8)", "49"},
+		{"BIT(8)", "INT", "-49"},
+		{"BIT(8)", "VARCHAR(40)", "'007'"},
+		{"YEAR", "SMALLINT", "2024"},
+		{"YEAR", "DATE", "'2024-02-29'"},
+		{"VARCHAR(40)", "DECIMAL(10,2)", "1.5"},
+		{"VARCHAR(40)", "ENUM('a','b')", "'b'"},
+		{"VARCHAR(40)", "YEAR", "2024"},
+		{"VARCHAR(40)", "BINARY(3)", "'abc'"},
+		{"VARBINARY(40)", "VARCHAR(40)", "'abc'"},
+		{"VARBINARY(40)", "VARBINARY(256)", "REPEAT('a', 256)"},
+		{"VARBINARY(40)", "VARBINARY(300)", "REPEAT('a', 300)"},
+		{"VARBINARY(300)", "VARBINARY(40)", "'abc'"},
+		{"DATE", "DATETIME(3)", noon},
+		{"DATETIME", "TIMESTAMP", noon},
+		{"TIMESTAMP", "DATETIME", noon},
+		{"TIMESTAMP", "TIMESTAMP(3)", "'2024-02-29 12:00:00.25'"},
+		{"TIMESTAMP(3)", "TIMESTAMP(3)", noon},
+	}
+	if !f.isMySQL() {
+		migrations = append(migrations, migration{"CHAR(36)", "UUID", uuid}, migration{"BINARY(16)", "UUID", uuid})
+	}
+
+	// Applications choose the time zone of their sessions.
+	f.db = services.Open(t, f.dsn+"?charset=utf8mb4&time_zone=%27%2B02%3A00%27")
+	outbox := openOutbox(t, f.dsn)
+	for _, m := range migrations {
+		spec := mysql.TriggerSpec{Mapping: "m", Table: "t", PrimaryKey: []string{"k"}}
+		f.exec("DROP TABLE IF EXISTS t", "CREATE TABLE t (k "+m.from+" PRIMARY KEY)")
+		f.apply(spec)
+		f.exec("ALTER TABLE t MODIFY k " + m.to)
+
+		var err error
+		if spec.Present, err = f.source.Columns(t.Context(), "t"); err != nil {
+			t.Fatal(err)
+		}
+		observe := func() (written []string, fault string) {
+			f.exec("DELETE FROM t", "DELETE FROM quiesce_outbox", "INSERT INTO t VALUES ("+m.value+")")
+			state, err := outbox.Triggers(t.Context(), spec)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return f.written(), state.String()
+		}
+
+		old, fault := observe()
+		f.apply(spec)
+		want, remaining := observe()
+		if misread := !slices.Equal(old, want); misread != (fault != "") {
+			t.Errorf("%s to %s: the old triggers wrote %.60q and new ones %.60q, but the check said %q", m.from, m.to, old, want, fault)
+		}
+		if remaining != "" {
+			t.Errorf("%s to %s: got %q for new triggers, want no fault", m.from, m.to, remaining)
+		}
 	}
 }

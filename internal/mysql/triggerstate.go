@@ -127,15 +127,15 @@ func (spec TriggerSpec) uncovered(found map[string]storedTrigger) string {
 	if strings.Count(insert, "NEW.`") != len(spec.key()) {
 		return "its triggers report other key columns than the mapping has"
 	}
+	rest := insert
 	for _, column := range spec.key() {
-		conversion, rest, named := strings.Cut(insert, "NEW."+quote(column))
-		if !named {
+		var named bool
+		if _, rest, named = strings.Cut(rest, "NEW."+quote(column)); !named {
 			return "its triggers report other key columns than the mapping has"
 		}
-		if spec.misreads(column, conversion) {
+		if spec.misreads(insert, column) {
 			return "its triggers were written for another type of column " + column + ", so changes are missed"
 		}
-		insert = rest
 	}
 
 	if conditional := strings.Contains(update, "SET same = ") || strings.HasPrefix(update, "IF NOT ("); !conditional {
@@ -152,15 +152,17 @@ func (spec TriggerSpec) uncovered(found map[string]storedTrigger) string {
 	return ""
 }
 
-// misreads reports whether a key column has changed between text and bytes since a trigger got its conversion. The trigger then names
-// another row, or none, without any error. The triggers of all releases write bytes, and only bytes, in hexadecimal.
-func (spec TriggerSpec) misreads(column, conversion string) bool {
-	at := slices.IndexFunc(spec.Present, func(c mapping.Column) bool { return c.Table == "" && c.Name == column })
-	if at < 0 {
+// misreads reports whether a trigger's body converts a key column in a way that does not fit the column's present type. After such a
+// migration, the trigger names another row, or none, without any error.
+func (spec TriggerSpec) misreads(body, column string) bool {
+	at := slices.IndexFunc(spec.Present, func(c mapping.Column) bool { return c.Table == "" && strings.EqualFold(c.Name, column) })
+	if at < 0 || keyPart(spec.Present[at]) == "" { // the check of the table reports that
 		return false
 	}
 
-	const hexadecimal = "HEX("
-	wanted := keyPart(spec.Present[at])
-	return wanted != "" && strings.Contains(wanted, hexadecimal) != strings.Contains(conversion, hexadecimal)
+	// The printed triggers may have passed through a formatter on their way to the server.
+	plain := func(sql string) string { return strings.ToLower(strings.Join(strings.Fields(sql), "")) }
+	return !slices.ContainsFunc(fittingKeyParts(spec.Present[at]), func(part string) bool {
+		return strings.Contains(plain(body), plain(fmt.Sprintf(part, "NEW."+quote(column))))
+	})
 }

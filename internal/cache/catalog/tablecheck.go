@@ -200,28 +200,29 @@ func (c *TableChecks) record(name string) (record fsm.Mapping) {
 // follow applies a change of a mapping's table, if there is one, and logs it. If the source does not answer, nothing
 // changes.
 func (c *TableChecks) follow(ctx context.Context, record fsm.Mapping) (now fsm.Mapping, moved bool) {
-	now, moved, _ = c.followOrFail(ctx, record)
-	return now, moved
+	now, _, _ = c.followOrFail(ctx, record)
+	return now, now.Index != record.Index
 }
 
-func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now fsm.Mapping, moved bool, err error) {
+// followOrFail also returns the columns as the server has them. Those of the record keep the former bounds of a narrowed key column.
+func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now fsm.Mapping, present []mapping.Column, err error) {
 	c.mu.Lock()
 	c.looked[record.Name] = time.Now()
 	c.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, tablesCheckedWithin)
 	defer cancel()
-	found, err := c.compare(ctx, record)
+	found, present, err := c.compare(ctx, record)
 	if err != nil || found == nil {
-		return record, false, err
+		return record, present, err
 	}
 	results, err := c.log.Propose(ctx, fsm.Op{Command: *found})
 	if errors.Is(err, leader.ErrNotLeader) {
-		return record, false, err // the leader checks by itself
+		return record, present, err // the leader checks by itself
 	}
 	if err != nil || results[0].Refused() && results[0].Code != fsm.CodeVersionMismatch {
 		err = cmp.Or(err, errNotRecorded)
 		c.logger.Warn("could not record a change of a mapped table, retrying", "mapping", record.Name, "error", err)
-		return record, false, err
+		return record, present, err
 	}
 	now = c.record(record.Name)
 	switch {
@@ -234,24 +235,26 @@ func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now
 	case now.Index != record.Index:
 		c.logger.Info("a mapped table has changed; the mapping still works", "mapping", record.Name, "needs_reconciliation", found.Need)
 	}
-	return now, now.Index != record.Index, nil
+	return now, present, nil
 }
 
 var errNotRecorded = errors.New("the log refused a change of the table")
 
-// compare returns the changes of a mapping's table, or nil if the record is up to date.
-func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.ObserveTable, error) {
+// compare returns the changes of a mapping's table, or nil if the record is up to date. Unless the mapping is sharded, it also returns
+// the columns that it has read.
+func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.ObserveTable, []mapping.Column, error) {
 	source := c.sources[record.Source]
 	if source == nil {
-		return nil, ErrSourceUnreachable
+		return nil, nil, ErrSourceUnreachable
 	}
 	var spec mapping.Spec
 	var was []mapping.Column
 	if err := errors.Join(json.Unmarshal(record.Spec, &spec), json.Unmarshal(record.Columns, &was)); err != nil {
-		return nil, err // written by another version
+		return nil, nil, err // written by another version
 	}
 	if record.Sharded() {
-		return c.compareShards(ctx, record, spec, was)
+		found, err := c.compareShards(ctx, record, spec, was)
+		return found, nil, err
 	}
 	is, err := presentColumns(ctx, source, spec)
 	followed := mapping.Followed{Columns: was, Changed: spec.TableGone()}
@@ -260,14 +263,14 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 		followed = spec.Adapt(was, is, c.level())
 		c.renamed.Store(record.Name, spec.RenamedColumn(was, is))
 	case !errors.Is(err, mysql.ErrTableChanged):
-		return nil, err
+		return nil, nil, err
 	}
 	columns, inactive, err := storedAfter(record, followed)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if string(columns) == string(record.Columns) && followed.Changed == record.Changed {
-		return nil, nil
+		return nil, is, nil
 	}
 	found := &fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Columns: columns, Changed: text.Clip(followed.Changed, fsm.ErrorBytesMax)}
 	if found.Need = found.Changed; found.Changed == "" && followed.Need != "" {
@@ -284,7 +287,7 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 	}
 
 	found.Inactive = inactive
-	return found, nil
+	return found, is, nil
 }
 
 // storedAfter returns the columns of a mapping after a change of its table, and what the mapping no longer follows.
@@ -342,10 +345,11 @@ func (c *TableChecks) findings(ctx context.Context, name string) (out []mysql.Fi
 	if record.Name == "" {
 		return nil
 	}
-	if now, _ := c.follow(ctx, record); now.Changed != "" {
+	now, columns, _ := c.followOrFail(ctx, record)
+	if now.Changed != "" {
 		out = append(out, mysql.Finding{Level: mysql.LevelWarning, Field: "table", Reason: now.Changed})
 	}
-	if way, _, err := c.observe(ctx, record, c.Way(record).Name == api.WayTrigger, time.Now()); err == nil && way.Fault+way.Doubt != "" {
+	if way, _, err := c.observe(ctx, record, columns, c.Way(record).Name == api.WayTrigger, time.Now()); err == nil && way.Fault+way.Doubt != "" {
 		out = append(out, mysql.Finding{Level: mysql.LevelWarning, Field: "table", Reason: strings.TrimSuffix(way.Fault+way.Doubt+": "+way.Next, ": ")})
 	}
 	return out

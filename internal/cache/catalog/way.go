@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -81,11 +80,11 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 	before := c.seen[name]
 	c.mu.Unlock()
 
-	record, _, err := c.followOrFail(ctx, record)
+	record, columns, err := c.followOrFail(ctx, record)
 	now := sighting{revision: record.Revision, index: record.Index, tried: began}
 	var found origin
 	if err == nil {
-		now.Way, found, err = c.observe(ctx, record, before.Name == api.WayTrigger, began)
+		now.Way, found, err = c.observe(ctx, record, columns, before.Name == api.WayTrigger, began)
 	}
 	if err == nil {
 		now.Checked = began
@@ -143,7 +142,9 @@ func digest(s string) string {
 }
 
 // observe asks the source about a mapping's way. One that does not name a way needs triggers once it was seen to have some.
-func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTriggers bool, since time.Time) (way health.Way, found origin, err error) {
+func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, columns []mapping.Column, hadTriggers bool,
+	since time.Time,
+) (way health.Way, found origin, err error) {
 	spec, outbox := mapping.SpecOf(record.Spec), c.outboxes[record.Source]
 	switch way.Name = c.declaredWay(record); {
 	case way.Name == api.WayTrigger && outbox == nil:
@@ -167,9 +168,7 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, hadTrigge
 	}
 
 	needed := mysql.TriggerSpecOf(record.Name, spec)
-	if err := json.Unmarshal(record.Columns, &needed.Present); err != nil {
-		return way, found, err
-	}
+	needed.Present = columns
 	triggers, err := outbox.Triggers(ctx, needed)
 	if err != nil {
 		return way, found, err
