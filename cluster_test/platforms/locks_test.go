@@ -21,6 +21,10 @@ import (
 const (
 	frozenFor = 20 * time.Second
 	gapMax    = 5 * time.Second // as docs/sdk.md promises
+
+	// With its default checks, HAProxy sends a third of the requests to a frozen node for about this long. Each resend has the same odds,
+	// so a handover can lose five requests in a row, and only the end of that time limits the gap.
+	untunedGapMax = 10 * time.Second
 )
 
 // tunedChecks matches the settings of the recipe without which HAProxy checks as it does by default.
@@ -68,8 +72,13 @@ func TestLong_LocksContinueBehindHAProxyWhileANodeIsFrozen(t *testing.T) {
 				}
 			}
 			t.Logf("%d grants in %v, with a longest gap of %v; %d of %d holders lost their locks", count, frozenFor, gap, lost, len(held))
-			if gap > gapMax || lost > 0 {
-				t.Errorf("want a gap of at most %v, and no lost lock", gapMax)
+
+			limit := gapMax
+			if !c.isTuned {
+				limit = untunedGapMax
+			}
+			if gap > limit || lost > 0 {
+				t.Errorf("want a gap of at most %v, and no lost lock", limit)
 			}
 		})
 	}
