@@ -79,13 +79,18 @@ var faults = []fault{
 }
 
 // inflict causes one fault of each group, then the others, and then all again in another order, until the time of the
-// run is over.
+// run is over. However slow the machine is, a long run has each fault once, and a short one has one of each group.
 func (r *run) inflict() {
 	r.t.Helper()
+	faultsMin := groupsCount
+	if r.o.For >= longRun {
+		faultsMin = len(faults)
+	}
+
 	for round := 0; ; round++ {
 		queue := r.order()
 		for n := 0; len(queue) > 0; n++ {
-			if (round > 0 || n >= groupsCount) && time.Since(r.began) >= r.o.For {
+			if (round > 0 || n >= faultsMin) && time.Since(r.began) >= r.o.For {
 				return
 			}
 			among := queue

@@ -93,6 +93,9 @@ func startClusterRun(t testing.TB, seed uint64) *clusterRun {
 		spec := map[string]any{"source": "main", "target": "cache", "table": "stock", "primary_key": []string{"id"}, "way": "binlog", "owns_prefix": true,
 			"mode": "write_through", "encoding": encoding, "key": name + ":{id}", "columns": []map[string]any{{"name": "version"}}}
 		r.c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/" + name, Body: spec}, nil)
+
+		// A mapping alone only follows changes, and the comparison also expects the keys of the rows that the writer has not reached.
+		r.cli("--timeout", "1m", "reconciliation", "run", name, "--repair")
 	}
 	return r
 }
