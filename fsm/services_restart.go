@@ -102,6 +102,9 @@ func (r restartRun) begin() {
 	service, _ := r.s.services.get(r.step.Service)
 	r.Declared = int(service.Replicas)
 	r.ScaledAway = r.s.acceptEarlierSignals(service)
+	if r.p.Step == 0 {
+		r.noteStoppedServices()
+	}
 
 	for _, v := range r.s.mayStillRun(service.Name) {
 		if r.p.isOutdated(r.step, v) {

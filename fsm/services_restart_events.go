@@ -138,6 +138,14 @@ func (s *services) restartSawEnd(v Instance) {
 	r.store()
 }
 
+// noteStoppedServices records which later services are down on purpose, because a job that runs under such a name would hide that.
+func (r restartRun) noteStoppedServices() {
+	for i := 1; i < len(r.p.Steps); i++ {
+		service, _ := r.s.services.get(r.p.Steps[i].Service)
+		r.p.Steps[i].WasStopped = r.s.isIdle(service)
+	}
+}
+
 // noteEndBeforeStep records why a service that a restart has yet to reach has no instance left. Its release is installed already, and may
 // be what keeps it down. By the time of its step, the state may have forgotten the ended instances.
 func (s *services) noteEndBeforeStep(v Instance) {
@@ -147,9 +155,10 @@ func (s *services) noteEndBeforeStep(v Instance) {
 		return
 	}
 
-	// A SIGTERM during the rollout does not show that the service is meant to stay down.
+	// A SIGTERM during the rollout does not show that the service is meant to stay down, unless it was down before.
 	wasStoppedBefore := v.Ticket != 0 && v.Ticket < p.Steps[0].Since
-	if wentDown := !wasStoppedBefore && !v.removed() && !v.finished(IntentRemove); wentDown != p.Steps[at].WentDown {
+	isDownAgain := p.Steps[at].WasStopped && v.signalled()
+	if wentDown := !wasStoppedBefore && !isDownAgain && !v.removed() && !v.finished(IntentRemove); wentDown != p.Steps[at].WentDown {
 		p = p.own()
 		p.Steps[at].WentDown = wentDown
 		s.putRollout(p)

@@ -261,3 +261,22 @@ func TestRestart_WorkerThatHasJustStartedIsNotBlamedForAMissingHost(t *testing.T
 	h.pass(1)
 	h.wantHosts(RolloutFailed, "quiesce service accept svc")
 }
+
+func TestRestart_StoppedServiceIsSkippedAlthoughAJobUnderItsNameGetsSIGTERM(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{}, 1)
+	h.do(PutService{Name: "worker", MinReadyMs: new(uint64(testMinReadyMs))})
+	runUntilSIGTERM := func(id string) {
+		h.do(RegisterInstance{ID: id, Session: id, Service: "worker", Name: id, TTLMs: 10_000})
+		h.do(SetInstanceReady{ID: id, Incarnation: h.incarnation(id)})
+		h.pass(testMinReadyMs)
+		h.do(DrainInstance{ID: id, Intent: IntentRestart, KillInMs: 1})
+		h.do(FinishInstance{ID: id, Incarnation: h.incarnation(id), Left: true})
+	}
+	runUntilSIGTERM("worker")
+
+	h.rollout = must(t, h.State, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc", "worker"}})).Rollout.ID
+	runUntilSIGTERM("job")
+	h.restart(0)
+	h.wantHosts(RolloutSucceeded, "")
+}

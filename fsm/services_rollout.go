@@ -122,6 +122,9 @@ type RolloutStep struct {
 
 	// WentDown means that the service's last instance has ended without being removed, while a rollout with Counts worked on an earlier step.
 	WentDown bool `cbor:"14,keyasint,omitempty" json:",omitempty"`
+
+	// WasStopped means that the service of a later step had been stopped on purpose when a rollout with Counts began.
+	WasStopped bool `cbor:"15,keyasint,omitempty" json:",omitempty"`
 }
 
 // Failures returns how many failures the rollout has counted in all its steps.
