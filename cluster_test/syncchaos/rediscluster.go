@@ -95,9 +95,18 @@ func startClusterRun(t testing.TB, seed uint64) *clusterRun {
 		r.c.Must(harness.Request{Method: http.MethodPut, Path: "/v1/mappings/" + name, Body: spec}, nil)
 
 		// A mapping alone only follows changes, and the comparison also expects the keys of the rows that the writer has not reached.
-		r.cli("--timeout", "1m", "reconciliation", "run", name, "--repair")
+		r.backfill(name)
 	}
 	return r
+}
+
+// backfill writes the keys of all rows.
+func (r *clusterRun) backfill(cache string) {
+	const exitDiffered = 65
+	command := fmt.Sprintf("quiesce reconciliation run %s --repair --cap %d", cache, 2*stockRows)
+	if output, code := r.c.Shell().Try(r.t, command); code != exitDiffered {
+		r.t.Fatalf("%s exited with %d, want %d: %s", command, code, exitDiffered, output)
+	}
 }
 
 func stockKey(cache string, id int) string { return cache + ":" + strconv.Itoa(id) }
