@@ -258,9 +258,9 @@ func TestRepeats_WaitForTransactionsAndReplicasAcrossLeaders(t *testing.T) {
 
 	_, err := w.replica.Exec("STOP REPLICA SQL_THREAD")
 	must(t, err)
-	tx = w.snapshot(w.replica)
 	changed = w.change(2)
 	w.await("quiesce cache status products", 0, "waits for replica "+w.replica.addr+", which is at least")
+	tx = w.snapshot(w.replica) // only now, because the status names only the oldest cause
 	_, err = w.replica.Exec("START REPLICA SQL_THREAD")
 	must(t, err)
 	w.await("quiesce cache status products", 0, "the transaction of connection", "on replica "+w.replica.addr)
