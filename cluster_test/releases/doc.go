@@ -12,8 +12,9 @@
 //	redis.jsonl   the keys that the node with the store wal left in Redis, as commands
 //
 // The files of f84cec7 and later releases come from nodes with a real MySQL and Redis. Each restored the backup of 48ad541,
-// got the caches that caches_test.go, adopted_test.go, shards_test.go, parents_test.go, packed_test.go, rollouts_test.go or
-// migrations_test.go lists, and wrote its own backup. So a few tables are empty there, whose rows had expired by then.
+// got the caches that caches_test.go, adopted_test.go, shards_test.go, parents_test.go, packed_test.go, rollouts_test.go,
+// migrations_test.go or counts_test.go lists, and wrote its own backup. So a few tables are empty there, whose rows had
+// expired by then.
 //
 // The state of 7249c6a6 came through another cluster of that release, which added the cache notes, so that its claim has an
 // origin. Its redis.jsonl also has the claims of a rival cluster, and values of the SDK's typed cache. EVAL sets these values,
@@ -24,6 +25,9 @@
 //
 // The snapshots and the logs of 78b3b0cc each have the rollouts of restarts_test.go, which judge only new instances, and the caches
 // of migrations_test.go, with their questions, rechecks and missed changes. Its redis.jsonl also has some values of lineage_test.go.
+//
+// The snapshots and the logs of d2ee4c14 each have the rollouts of counts_test.go, which count instances, and its two caches. Its
+// redis.jsonl has the same values of lineage_test.go, and the large ones of headers_test.go. Their headers have the time of the load.
 //
 // These files are never made anew: a test that fails on them has found a break. A later release adds its own folder.
 // To record its surface.txt:

@@ -46,7 +46,7 @@ var recordedValues = map[string]recordedValue{
 	"partial":      {dependsOn: []string{"leaf:0"}},  // and more leaves than a lineage holds
 }
 
-// valuesRecordedAgain names the values that the SDK of 78b3b0cc stored too.
+// valuesRecordedAgain names the values that the SDKs of 78b3b0cc and d2ee4c14 stored too.
 var valuesRecordedAgain = []string{"plain", "absent", "versioned", "coded", "dependent", "outer", "outermost", "outer_absent", "over_bytes"}
 
 var upperCaseCodec = redisquiesce.Codec(
@@ -61,6 +61,7 @@ func TestTyped_ValuesOfEachFormAreHitsUntilADependencyGoes(t *testing.T) {
 
 	hitsUntilADependencyGoes(t, server, "2d8b1220", slices.Sorted(maps.Keys(recordedValues)))
 	hitsUntilADependencyGoes(t, server, "78b3b0cc", valuesRecordedAgain)
+	hitsUntilADependencyGoes(t, server, "d2ee4c14", valuesRecordedAgain)
 }
 
 func hitsUntilADependencyGoes(t *testing.T, server *services.RedisServer, commit string, names []string) {

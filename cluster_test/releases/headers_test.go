@@ -1,0 +1,53 @@
+package releases
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+)
+
+// The SDK of d2ee4c14 filled the keys large:1 and large_outer:1 twice, and the recording has each first value under former:KEY. Only
+// the values of large_outer have an envelope. Both fills have the same type, so their headers differ only in the number.
+func TestInMemory_TellsTheFillsOfAReleaseApartByTheirHeaders(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"large", "large_outer"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := services.OwnRedis(t)
+			fillRedisAsRecorded(t, "d2ee4c14", server)
+			cache, err := redisquiesce.NewCache(server.Client, redisquiesce.AnswerWithin(time.Minute), redisquiesce.InMemory(1<<20))
+			must(t, err)
+			defer cache.Close()
+
+			load := func(context.Context, int) (string, error) { return "", errLoaded }
+			typed, err := redisquiesce.NewTyped(cache, name+":{id}", time.Hour, load, redisquiesce.CheckShare(0))
+			must(t, err)
+			reads := func(word string) {
+				t.Helper()
+				if got, err := typed.Get(t.Context(), 1); err != nil || got != strings.Repeat(word, 200) {
+					t.Fatalf("got %.20q and the error %v, want 200 times %q", got, err, word)
+				}
+			}
+
+			key := name + ":1"
+			server.Do("RENAME", key, "later")
+			server.Do("RENAME", "former:"+key, key)
+			reads("first ")
+
+			harness.Until(t, "a read fetches only the header", func() bool {
+				server.Do("CONFIG", "RESETSTAT")
+				reads("first ")
+				commands := server.Client.Info(t.Context(), "commandstats").Val()
+				return strings.Contains(commands, "cmdstat_getrange:") && !strings.Contains(commands, "cmdstat_get:")
+			})
+
+			server.Do("RENAME", "later", key)
+			reads("later ")
+		})
+	}
+}
