@@ -14,7 +14,10 @@ import (
 
 // An ALTER TABLE waits for each open transaction that has used its table, and every later statement waits behind the ALTER. Only
 // performance_schema names the holder of such a lock, and the nodes' accounts may not read it. With PROCESS, they can see the waiting
-// statement and the transactions that were open before it, of which one has the lock.
+// statement and the transactions that were open before its wait, of which one has the lock.
+//
+// The server says only when the statement began. An online ALTER takes its lock again at its end, so a younger transaction may hold it
+// up. For such a statement, only our own earlier reads show that the wait had begun by a certain time.
 
 const (
 	blockersAskedEvery = 5 * time.Second
@@ -29,7 +32,10 @@ const (
 		" ORDER BY trx_started"
 )
 
-var changesSchema = regexp.MustCompile(`(?i)^(ALTER|CREATE|DROP|LOCK|OPTIMIZE|RENAME|TRUNCATE)\b`)
+var (
+	changesSchema = regexp.MustCompile(`(?i)^(ALTER|CREATE|DROP|LOCK|OPTIMIZE|RENAME|TRUNCATE)\b`)
+	locksOnce     = regexp.MustCompile(`(?i)^(DROP\s+TABLE|LOCK|RENAME|TRUNCATE)\b`)
+)
 
 // blockers is what the server has last said about the lock on one table.
 type blockers struct {
@@ -51,18 +57,26 @@ func (s *Source) Blockers(table mapping.TableName) string {
 func (s *Source) noteBlockers(ctx context.Context, table mapping.TableName) {
 	last, now := s.locks.blockersAskedAt.Load(), time.Now()
 	isDue := last == nil || now.Sub(*last) >= blockersAskedEvery
-	if isDue && s.locks.blockersAskedAt.CompareAndSwap(last, &now) {
-		s.locks.blockers.Store(table, blockers{sentence: s.askForBlockers(ctx, table.Table), askedAt: now})
+	if !isDue || !s.locks.blockersAskedAt.CompareAndSwap(last, &now) {
+		return
 	}
+
+	// A read that succeeds deletes the last answer. Earlier answers do not count, because one wait may have followed another unnoticed.
+	lockedAt := now
+	if known, exists := s.locks.blockers.Load(table); exists && now.Sub(known.(blockers).askedAt) <= blockersShownFor {
+		lockedAt = known.(blockers).askedAt
+	}
+	s.locks.blockers.Store(table, blockers{sentence: s.askForBlockers(ctx, table.Table, lockedAt), askedAt: now})
 }
 
-// askForBlockers returns "" after an error too, because the caller reports the lock in any case.
-func (s *Source) askForBlockers(ctx context.Context, table string) string {
-	var waiter string
+// askForBlockers takes a time at which the table was locked already. It returns "" after an error too, because the caller reports the
+// lock in any case.
+func (s *Source) askForBlockers(ctx context.Context, table string, lockedAt time.Time) string {
+	var waiter, statement string
 	var seconds int
 	_ = s.eachVia(ctx, s.pool, selectWaiters, []any{table}, func(cell map[string]string) {
 		if waiter == "" && changesSchema.MatchString(Scrub(cell["statement"])) {
-			waiter = cell["id"]
+			waiter, statement = cell["id"], Scrub(cell["statement"])
 			seconds, _ = strconv.Atoi(cell["seconds"]) // the server's own number
 		}
 	})
@@ -76,6 +90,10 @@ func (s *Source) askForBlockers(ctx context.Context, table string) string {
 	}
 	defer s.server.turns.ended()
 
+	if !locksOnce.MatchString(statement) {
+		seconds = min(seconds, int(time.Since(lockedAt).Seconds()))
+	}
+
 	// Both ages are in whole seconds, so a transaction may seem a second younger than the wait.
 	var older []string
 	_ = s.eachVia(ctx, s.pool, selectOlderTransactions, []any{seconds - 1}, func(cell map[string]string) { older = append(older, cell["id"]) })
@@ -87,5 +105,6 @@ func (s *Source) askForBlockers(ctx context.Context, table string) string {
 	case 1:
 		return fmt.Sprintf("%s; the lock is probably held by the open transaction of session %s", waits, older[0])
 	}
-	return fmt.Sprintf("%s; the lock is probably held by the open transaction of one of the sessions %s", waits, text.List(older))
+	return fmt.Sprintf("%s; the lock is probably held by the open transaction of one of the sessions %s, "+
+		"so check which of them has used the table before you end any", waits, text.List(older))
 }
