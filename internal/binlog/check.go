@@ -36,8 +36,8 @@ func Reason(err error) string {
 	if failure := address.FailureOf(err); failure != nil {
 		return failure.Text
 	}
-	for _, known := range []error{errInvisible, errOtherServer, mysql.ErrLocked, mysql.ErrTooSlow, mysql.ErrUnreachable,
-		mysql.ErrDenied, mysql.ErrNotPrimary, ErrLost} {
+	for _, known := range []error{errInvisible, errOtherServer, mysql.ErrLocked, mysql.ErrTooSlow, mysql.ErrAccountLimit,
+		mysql.ErrUnreachable, mysql.ErrDenied, mysql.ErrNotPrimary, ErrLost} {
 		if errors.Is(err, known) {
 			return known.Error()
 		}

@@ -36,6 +36,8 @@ var (
 	ErrLocked error = &unanswered{"MySQL waits for a lock that another session holds"}
 	// ErrTooSlow means that the server ended a statement at its time limit.
 	ErrTooSlow error = &unanswered{"MySQL needs too long for a statement"}
+	// ErrAccountLimit means that the server refused a connection or a statement, because the account may have no more of them.
+	ErrAccountLimit error = &unanswered{"the MySQL account has reached one of its limits; raise MAX_USER_CONNECTIONS, or its limits per hour"}
 )
 
 // unanswered is a reason for ErrUnreachable that has its own text, because the server is not down.
@@ -75,8 +77,8 @@ var numbers = map[uint16]error{
 	1047: ErrUnreachable,  // a Galera node that is not ready
 	1053: ErrUnreachable,  // shutdown in progress
 	1129: ErrUnreachable,  // host blocked
-	1203: ErrUnreachable,  // too many connections of this user
-	1226: ErrUnreachable,  // resource limit of this user
+	1203: ErrAccountLimit, // too many connections of this user
+	1226: ErrAccountLimit, // resource limit of this user
 	1927: ErrUnreachable,  // connection killed (MariaDB)
 	3032: ErrUnreachable,  // the server is in offline mode (MySQL)
 	3169: ErrUnreachable,  // connection killed (MySQL)

@@ -131,7 +131,7 @@ func (w *watcher) recovered() {
 
 // reason returns a class of failure. It never returns the driver's text, which may contain addresses and accounts.
 func reason(err error) string {
-	for _, class := range []error{mysql.ErrLacksProcess, mysql.ErrUnreachable, mysql.ErrDenied} {
+	for _, class := range []error{mysql.ErrLacksProcess, mysql.ErrAccountLimit, mysql.ErrUnreachable, mysql.ErrDenied} {
 		if errors.Is(err, class) {
 			return class.Error()
 		}
