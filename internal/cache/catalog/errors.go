@@ -22,7 +22,7 @@ func PublicReason(err error) string {
 	if failure := address.FailureOf(err); failure != nil {
 		return failure.Text
 	}
-	for _, class := range []error{mysql.ErrLocked, mysql.ErrTooSlow, mysql.ErrUnreachable,
+	for _, class := range []error{mysql.ErrLocked, mysql.ErrTooSlow, mysql.ErrAccountLimit, mysql.ErrUnreachable,
 		mysql.ErrDenied, mysql.ErrNotPrimary, rediscache.ErrUnreachable, rediscache.ErrDenied, rediscache.ErrNotPrimary,
 		rediscache.ErrConfig} {
 		if errors.Is(err, class) {
