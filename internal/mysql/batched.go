@@ -95,7 +95,7 @@ func unionOf(query string, n int) string {
 		parts[i] = fmt.Sprintf("SELECT %d AS caller, %s", i, body)
 	}
 
-	statement := "/*M! SET STATEMENT lock_wait_timeout = 0 FOR */ " + strings.Join(parts, " UNION ALL ")
+	statement := "/*M! SET STATEMENT lock_wait_timeout = 0, " + keepsWarnings + " FOR */ " + strings.Join(parts, " UNION ALL ")
 	if isOrdered {
 		statement += " ORDER BY " + order
 	}

@@ -12,6 +12,9 @@ import (
 // lacks the table. With 1205 the wait for its lock has timed out, and its rows are missing or have NULL in place of their values.
 var incompleteWarnings = []string{"1684", "1205"}
 
+// keepsWarnings is the setting for a statement whose warnings count, because a server with max_error_count=0 would drop them.
+const keepsWarnings = "max_error_count = 64"
+
 const (
 	skippedFor      = time.Second // as long as a statement waits for a lock
 	skippedPauseMin = 200 * time.Microsecond
@@ -20,6 +23,8 @@ const (
 // describe is each for a query of information_schema. It repeats the query while the answer lacks a table that DDL is
 // changing, which would otherwise seem to be gone, or to have no foreign keys. If that lasts, the error is [ErrLocked].
 func (s *Source) describe(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error {
+	statement = "/*M! SET STATEMENT " + keepsWarnings + " FOR */ " + statement
+
 	began := time.Now()
 	for wait := skippedPauseMin; time.Since(began) < skippedFor; wait += wait / 2 {
 		rows, complete, err := s.describeOnce(ctx, statement, args)

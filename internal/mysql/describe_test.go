@@ -2,9 +2,11 @@ package mysql_test
 
 import (
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
@@ -57,6 +59,28 @@ func TestDescribe_MigrationInAnotherDatabaseIsNoObstacle(t *testing.T) {
 	state, err := openOutbox(t, f.dsn).Triggers(t.Context(), spec)
 	if err != nil || state.InPlace != 3 {
 		t.Errorf("got the state %+v and the error %v, want three triggers in place", state, err)
+	}
+}
+
+func TestDescribe_LockedTableIsNotGoneOnAServerThatKeepsNoWarnings(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	f := fixtureOn(t, services.Own(t).MySQLDSN)
+	f.exec("SET GLOBAL max_error_count = 0")
+	f.beginMigrationElsewhere()
+	source := open(t, mysql.Config{Name: "other", DSN: f.dsn[:strings.LastIndex(f.dsn, "/")] + "/other_team", QueryTimeout: 20 * time.Second})
+
+	// Concurrent callers share a statement, and one that is alone has its own. MySQL can describe a locked table.
+	for _, callers := range []int{1, 8} {
+		var all sync.WaitGroup
+		for range callers {
+			all.Go(func() {
+				if columns, err := source.Columns(t.Context(), "a"); len(columns) != 1 && !errors.Is(err, mysql.ErrLocked) {
+					t.Errorf("with %d callers, got the columns %v and the error %v, want the column or ErrLocked", callers, columns, err)
+				}
+			})
+		}
+		all.Wait()
 	}
 }
 
