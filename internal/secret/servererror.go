@@ -13,8 +13,9 @@ import (
 // therefore hide everything from the first opening quote on. Filtering a text twice changes nothing.
 
 var (
-	// quotedData matches from the first opening quote to the end. An apostrophe within a word opens nothing.
-	quotedData = regexp.MustCompile("(?s)(^|[^\\pL])['\"`].*")
+	// quotedData matches from the first opening quote to the end. An apostrophe within a word opens nothing. Only Latin and
+	// Cyrillic words have one, while Chinese and Japanese messages have no space before a quote.
+	quotedData = regexp.MustCompile("(?s)(^|[^\\p{Latin}\\p{Cyrillic}])['\"`].*")
 	// quotedName matches how Redis names a command, a subcommand or its memory limit.
 	quotedName = regexp.MustCompile("(run the|unknown command|unknown subcommand|arguments for|used memory >) ['`]([A-Za-z|_-]+)['`]")
 
