@@ -196,6 +196,23 @@ func Load(args []string, getenv func(string) string, out io.Writer) (Config, err
 	return c, withLines(c.Validate(), *file, lines)
 }
 
+// LoadFile reads a file without the flags and the variables of settings, which belong to a node that starts elsewhere. getenv serves only
+// the references in the file. keyFile stands in for a missing cluster_key, which the systemd unit passes as a flag.
+func LoadFile(path, keyFile string, getenv func(string) string) (Config, error) {
+	c := defaults()
+	lines, err := c.readFile(path, getenv)
+	if err != nil {
+		return Config{}, UsageError{Err: err}
+	}
+
+	c.File, _ = filepath.Abs(path) // it is only shown
+	if _, err := os.Stat(keyFile); err == nil && c.ClusterKey == "" {
+		c.ClusterKey = keyFile
+	}
+	c.warnOfIdleBlocks(path, lines, func(setting) bool { return false })
+	return c, withLines(c.Validate(), path, lines)
+}
+
 // parseFlags parses the flags. One that is true or false may have its value as the next argument.
 func parseFlags(flags *flag.FlagSet, args []string) error {
 	for {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -381,8 +382,9 @@ func (r *initRun) finish(ctx context.Context, servers *setup.Servers, account se
 	return r.conclude(r.check(ctx), servers)
 }
 
+// loadFile reads a configuration for a command that starts no node.
 func loadFile(path string) (config.Config, error) {
-	return config.Load([]string{"--config", path}, func(string) string { return "" }, io.Discard)
+	return config.LoadFile(path, filepath.Join(filepath.Dir(path), setup.KeyFile), os.Getenv)
 }
 
 func failed(f node.Finding) bool { return f.Verdict == node.Failed }
