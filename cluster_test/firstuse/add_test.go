@@ -26,3 +26,22 @@ func TestAdd_TakesTheFilesWithWhichANodeStarts(t *testing.T) {
 		t.Errorf("got this file, want one that still has the variable and no key:\n%s", file)
 	}
 }
+
+func TestInit_SuggestsTheOutboxOnlyIfItWasAskedFor(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	for i, c := range []struct{ flags, want string }{
+		{"--outbox", "quiesce cache add orders --way outbox\n"},
+		{"", "quiesce cache add orders\n"},
+		{"--triggers", "quiesce cache add orders   #"},
+	} {
+		out := u.Must(t, `quiesce-node init "$1" --yes --mysql "$M" --redis "$R" --port `+freePort(t)+" "+c.flags, strings.Repeat("n", i+1))
+		if !strings.Contains(out+"\n", c.want) {
+			t.Errorf("init %s: got this, want %q in it:\n%s", c.flags, c.want, out)
+		}
+	}
+
+	u.exec("CREATE DATABASE blog")
+	u.want(`quiesce-node add n --outbox --yes --mysql "${M%shop}blog"`, 0, "quiesce cache add TABLE --source blog --way outbox")
+}

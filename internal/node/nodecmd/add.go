@@ -215,6 +215,6 @@ func (r *addRun) sayReload(*setup.Servers) {
 Every node needs its changed configuration and the files beside it, such as %s. Send SIGHUP to each node, or for a
 service run systemctl restart quiesce-node on one machine after another. Then:
 
-    quiesce cache add TABLE %s %s
-`, config.PasswordsFile, flag, r.name)
+    quiesce cache add TABLE %s %s%s
+`, config.PasswordsFile, flag, r.name, r.wayFlag())
 }

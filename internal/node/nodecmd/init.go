@@ -427,7 +427,16 @@ func (r *initRun) sayNext(servers *setup.Servers) {
 	} else {
 		r.sayHowToStart()
 	}
-	fmt.Fprintf(r.out, "\nThen, in another terminal:\n\n    . %s\n    %s\n", text.Shell(filepath.Join(r.dir, setup.EnvFile)), firstCache(servers, r.triggers))
+	fmt.Fprintf(r.out, "\nThen, in another terminal:\n\n    . %s\n    %s\n", text.Shell(filepath.Join(r.dir, setup.EnvFile)),
+		firstCache(servers, r.triggers)+r.wayFlag())
+}
+
+// wayFlag returns the flag with which a new cache uses the outbox, or "". Triggers have an outbox too, but fill it themselves.
+func (r *initRun) wayFlag() string {
+	if r.outbox && !r.triggers {
+		return " --way outbox"
+	}
+	return ""
 }
 
 func (r *initRun) sayHowToEnable() {
