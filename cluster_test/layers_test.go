@@ -144,7 +144,7 @@ var house = map[string]room{
 	"internal/node/config":            {own: []string{"internal/address", "internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "internal/textfile", "internal/yamlfile", "outbox/relay", "reconcile"}},
 	"internal/node/config/configtest": {},
 	"cmd/node":                        {own: []string{"internal/node/nodecmd"}},
-	"internal/node/setup": {own: []string{"internal/node/config", "client/token", "internal/address", "internal/binlog", "internal/clusterkey", "internal/mysql",
+	"internal/node/setup": {own: []string{"internal/textfile", "internal/node/config", "client/token", "internal/address", "internal/binlog", "internal/clusterkey", "internal/mysql",
 		"internal/rediscache", "internal/text", "internal/textfile"}, outside: []string{"go.yaml.in/yaml/v3"}},
 	"cmd/quiesce-node":      {own: []string{"internal/node/nodecmd"}},
 	"internal/node/nodecmd": {own: []string{"internal/mapping", "internal/address", "internal/mysql", "internal/node/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/node/config", "internal/node/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}, outside: []string{"golang.org/x/term"}},

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,8 +11,11 @@ import (
 	"slices"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/node/config"
+	"github.com/quiescehq/quiesce/internal/textfile"
 )
 
 // The names that the first servers of a folder get.
@@ -19,6 +23,9 @@ const (
 	MainSource = "main"
 	MainTarget = "cache"
 )
+
+// fileBytesMax is the size up to which a node reads its configuration and its passwords.
+const fileBytesMax = 1 << 20
 
 // passwordMark stands for a password while a URL is written. It needs no escape.
 const passwordMark = "PASSWORD-IN-ITS-OWN-FILE"
@@ -103,7 +110,7 @@ func storePassword(dir, name, password string) error {
 	}
 
 	path := filepath.Join(dir, config.PasswordsFile)
-	content, err := os.ReadFile(path)
+	content, err := textfile.Read(path, fileBytesMax)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -116,7 +123,7 @@ func storePassword(dir, name, password string) error {
 // AddTo adds the server to a configuration file, whose other lines stay as they are. It changes the file only if check accepts a
 // copy of the result. service means that the file is for the systemd unit.
 func (a Addition) AddTo(path string, service bool, check func(path string) error) error {
-	content, err := os.ReadFile(path)
+	content, err := textfile.Read(path, fileBytesMax)
 	if err != nil {
 		return err
 	}
@@ -149,6 +156,10 @@ func replaceIfValid(path, text string, check func(path string) error) error {
 
 // insertedInto puts the server first in its section, with the indentation of the entries that are there.
 func (a Addition) insertedInto(text string) string {
+	if changed, isInline := a.insertedInline(text); isInline {
+		return changed
+	}
+
 	lines := slices.Collect(strings.Lines(strings.TrimSuffix(text, "\n") + "\n"))
 	withoutComment := func(line string) string {
 		code, _, _ := strings.Cut(line, "#")
@@ -166,4 +177,31 @@ func (a Addition) insertedInto(text string) string {
 		indentation = strings.TrimSuffix(rest[next], strings.TrimLeft(rest[next], " "))
 	}
 	return strings.Join(slices.Insert(lines, head+1, a.indented(indentation)), "")
+}
+
+// insertedInline adds the server to a section in flow style, such as targets: {cache: {addr: x}}, or to one that is written as null.
+func (a Addition) insertedInline(text string) (changed string, isInline bool) {
+	var document yaml.Node
+	var server map[string]any
+	if yaml.Unmarshal([]byte(text), &document) != nil || len(document.Content) == 0 || yaml.Unmarshal([]byte(a.text), &server) != nil {
+		return "", false
+	}
+
+	// JSON is flow style too, and keeps a JSON file valid.
+	encoded, _ := json.Marshal(server) // it has only texts
+	braced, entry := string(encoded), string(encoded[1:len(encoded)-1])
+
+	root := document.Content[0]
+	switch section := valueOf(root, a.section); {
+	case section == nil && root.Style == yaml.FlowStyle && len(root.Content) > 0:
+		return withSetting(text, root, fmt.Sprintf("%q: %s", a.section, braced)), true
+	case section == nil:
+	case section.Style == yaml.FlowStyle && len(section.Content) > 0:
+		return withSetting(text, section, entry), true
+	case section.Style == yaml.FlowStyle:
+		return inserted(text, section, len("{"), entry), true
+	case section.Tag == "!!null" && section.Value != "":
+		return replaced(text, section, braced), true
+	}
+	return "", false
 }

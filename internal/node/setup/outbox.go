@@ -2,19 +2,20 @@ package setup
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/quiescehq/quiesce/internal/textfile"
 )
 
 // AddOutbox gives a source in a configuration file an outbox with the source's own account. The other lines stay as they are. It changes
 // the file only if check accepts a copy of the result.
 func AddOutbox(path, source string, check func(path string) error) error {
-	content, err := os.ReadFile(path)
+	content, err := textfile.Read(path, fileBytesMax)
 	if err != nil {
 		return err
 	}
@@ -50,6 +51,8 @@ func withOutbox(text, name string) (changed string, found bool) {
 		return inserted(text, outbox, len("{"), setting), true
 	case outbox != nil && outbox.Value == "": // the parser places an absent value right after the colon
 		return inserted(text, outbox, 0, " {"+setting+"}"), true
+	case outbox != nil && outbox.Tag == "!!null": // ~ or null
+		return replaced(text, outbox, "{"+setting+"}"), true
 	case source.Style == yaml.FlowStyle:
 		return withSetting(text, source, "outbox: {"+setting+"}"), true
 	}
@@ -84,11 +87,23 @@ var lineBreak = regexp.MustCompile(`\r\n|[\r\n\x{85}\x{2028}\x{2029}]`)
 
 // inserted returns a text with an addition at some characters after the beginning of a node.
 func inserted(text string, at *yaml.Node, after int, addition string) string {
+	before, rest := cutAt(text, at, after)
+	return before + addition + rest
+}
+
+// replaced returns a text with another value in place of an unquoted one.
+func replaced(text string, value *yaml.Node, by string) string {
+	before, rest := cutAt(text, value, 0)
+	return before + by + strings.TrimPrefix(rest, value.Value)
+}
+
+// cutAt splits a text at some characters after the beginning of a node.
+func cutAt(text string, at *yaml.Node, after int) (before, rest string) {
 	lineStart := 0
 	for _, found := range lineBreak.FindAllStringIndex(text, at.Line-1) {
 		lineStart = found[1]
 	}
-	rest := []rune(text[lineStart:])
-	column := min(at.Column-1+after, len(rest))
-	return text[:lineStart] + string(rest[:column]) + addition + string(rest[column:])
+	runes := []rune(text[lineStart:])
+	column := min(at.Column-1+after, len(runes))
+	return text[:lineStart] + string(runes[:column]), string(runes[column:])
 }

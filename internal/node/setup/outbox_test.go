@@ -13,6 +13,8 @@ func TestWithOutbox_KeepsEveryOtherLine(t *testing.T) {
 		"sources:\r\n  main:\r\n    dsn: d\r\n":                              "sources:\r\n  main:\r\n    outbox:\r\n      dsn: \"d\"\r\n    dsn: d\r\n",
 		"sources:\n  main:\n    outbox: {}\n    dsn: d\n":                    "sources:\n  main:\n    outbox: {dsn: \"d\"}\n    dsn: d\n",
 		"sources:\n  main:\n    outbox: # later\n    dsn: d\n":               "sources:\n  main:\n    outbox: {dsn: \"d\"} # later\n    dsn: d\n",
+		"sources:\n  main:\n    outbox: ~ # later\n    dsn: d\n":             "sources:\n  main:\n    outbox: {dsn: \"d\"} # later\n    dsn: d\n",
+		"sources: {main: {dsn: d, outbox: null}}":                            `sources: {main: {dsn: d, outbox: {dsn: "d"}}}`,
 		"sources:\n  other:\n    dsn: d\n":                                   "",
 	} {
 		if got, found := withOutbox(written, "main"); got != want || found != (want != "") {
