@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/address"
@@ -91,7 +92,7 @@ func (p *parsing) referred(kind, name string) (string, error) {
 		return p.dir, nil
 	}
 	if kind == "password" {
-		return readPassword(filepath.Join(p.dir, PasswordsFile), name)
+		return p.readPassword(filepath.Join(p.dir, PasswordsFile), name)
 	}
 	if kind == "env" {
 		if value := p.getenv(name); value != "" {
@@ -114,17 +115,32 @@ func (p *parsing) referred(kind, name string) (string, error) {
 // PasswordsFile is beside the configuration file, and has lines of the form NAME=PASSWORD.
 const PasswordsFile = "passwords"
 
-func readPassword(path, name string) (string, error) {
+// readPassword returns the password of the first line with a name, and warns of later lines that have another one.
+func (p *parsing) readPassword(path, name string) (string, error) {
 	content, err := textfile.Read(path, configBytesMax)
 	if err != nil {
 		return "", err
 	}
-	for line := range strings.Lines(string(content)) {
-		if password, found := strings.CutPrefix(strings.TrimRight(line, "\r\n"), name+"="); found && password != "" {
-			return password, nil
+
+	first, firstLine := "", 0
+	for i, line := range strings.Split(string(content), "\n") {
+		password, found := strings.CutPrefix(strings.TrimRight(line, "\r"), name+"=")
+		switch {
+		case !found || password == "" || password == first:
+		case first == "":
+			first, firstLine = password, i+1
+		default:
+			warning := fmt.Sprintf("%s has %s in lines %d and %d, and only line %[3]d counts; delete the outdated line", path, name, firstLine, i+1)
+			if !slices.Contains(p.warnings, warning) { // several settings refer to the same password
+				p.warn(warning)
+			}
 		}
 	}
-	return "", fmt.Errorf("%s has no line of the form %s=PASSWORD", path, name)
+
+	if first == "" {
+		return "", fmt.Errorf("%s has no line of the form %s=PASSWORD", path, name)
+	}
+	return first, nil
 }
 
 // follow makes new connections use the accounts to which the references refer at that time. If a reference is invalid

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -29,6 +30,33 @@ func TestSecrets_ComeFromFilesAndTheEnvironment(t *testing.T) {
 	for _, want := range []string{"sources.main.dsn: open /not/there", "targets.cache.addr: the environment variable NOWHERE is not set", "targets.cache.addrs[0]: " + empty + " is empty"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("not said: %s\n%v", want, err)
+		}
+	}
+}
+
+func TestSecrets_NameWithTwoPasswordsKeepsTheFirstAndIsReported(t *testing.T) {
+	t.Parallel()
+	for passwords, want := range map[string]string{
+		"db=old\nother=x\ndb=new\n": "has db in lines 1 and 3, and only line 1 counts",
+		"\r\ndb=old\r\ndb=new":      "has db in lines 2 and 3, and only line 2 counts",
+
+		// In these files, no line that the configuration needs is without effect.
+		"db=old\ndb=old\n":                 "",
+		"db=\n#db=new\ndb=old\ndb2=new\n":  "",
+		"db=old\nunused=one\nunused=two\n": "",
+	} {
+		path := configtest.File(t, configtest.WithStores(`dsn: "u:${password:db}@tcp(db1:3306)/shop"`, `addr: "127.0.0.1:6379", password: "${password:db}"`))
+		if err := os.WriteFile(filepath.Join(filepath.Dir(path), PasswordsFile), []byte(passwords), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		c, err := Load([]string{"-config", path}, configtest.Env(), io.Discard)
+		if got := c.Targets["cache"].Password; err != nil || got != "old" {
+			t.Errorf("%q: got the password %q and the error %v, want the first one", passwords, got, err)
+		}
+		warnings := strings.Join(c.Warnings, "\n")
+		if len(c.Warnings) != min(1, len(want)) || !strings.Contains(warnings, want) || strings.Contains(warnings, "new") {
+			t.Errorf("%q: got the warnings %q, want only %q", passwords, c.Warnings, want)
 		}
 	}
 }
