@@ -141,6 +141,7 @@ func (c *cli) compareOnce(ctx context.Context, asked onceAsked) error {
 	if err != nil {
 		return err
 	}
+	report.spec = servers.spec
 	return c.concludeReconciliation(report, servers.cache())
 }
 

@@ -17,6 +17,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -362,8 +364,13 @@ func writeFound(w io.Writer, r reconciliationReport, most int) {
 	}
 }
 
-// writeNotComparable prints each reason with its example.
-func writeNotComparable(w io.Writer, reasons []api.NotComparable) {
+// hasSecretKey reports whether the name of a column that identifies the rows or the keys of a cache suggests a password or a token.
+func hasSecretKey(spec mapping.Spec) bool {
+	return slices.ContainsFunc(slices.Concat(spec.PrimaryKey, spec.KeyColumns), secret.IsColumn)
+}
+
+// writeNotComparable prints each reason with its example. Like the status, it hides a key that looks secret.
+func writeNotComparable(w io.Writer, reasons []api.NotComparable, spec mapping.Spec) {
 	if len(reasons) == 0 {
 		return
 	}
@@ -373,7 +380,7 @@ func writeNotComparable(w io.Writer, reasons []api.NotComparable) {
 		if n.Key != "" {
 			example = n.Key
 		}
-		if len(n.PK) == 0 && n.Key == "" { // the token may not see keys
+		if isWithheld := len(n.PK) == 0 && n.Key == ""; isWithheld || hasSecretKey(spec) {
 			example = text.Hidden
 		}
 		fmt.Fprintf(w, "  %s: %s, such as %s\n", thousands(n.Rows), plain(n.Reason), plain(example))
@@ -487,7 +494,7 @@ func (c *cli) concludeReconciliation(r reconciliationReport, cache string) error
 		fmt.Fprintln(w)
 		writeReconciliation(w, r.Reconciliation)
 		writeFound(w, r, differencesShown)
-		writeNotComparable(w, r.Reconciliation.NotComparable)
+		writeNotComparable(w, r.Reconciliation.NotComparable, r.spec)
 	})
 	if err != nil {
 		return err
