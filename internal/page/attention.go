@@ -66,7 +66,8 @@ type concerns struct {
 	r        *reader
 	limit    int
 	concerns []concern
-	more     int // beyond the limit
+	more     int      // beyond the limit
+	asking   []string // the caches whose own concern has the question of their reconciliation
 
 	caches, services string // how many of them are well; empty if that is unknown
 }
@@ -143,7 +144,11 @@ func (c *concerns) addAlike(group []api.Cache) {
 	bad := group[0].State == api.CacheDifferent
 	if len(group) <= separateMax {
 		for _, cache := range group {
-			nameDeadRow(c.r, cache, c.add(bad, "cache", "name", cache.Name))
+			why := c.add(bad, "cache", "name", cache.Name)
+			nameDeadRow(c.r, cache, why)
+			if why != nil && cache.Reason == api.CacheAwaitsApproval {
+				c.asking = append(c.asking, cache.Name)
+			}
 		}
 		return
 	}
@@ -204,7 +209,10 @@ func (c *concerns) addReconciliations() {
 		"state", api.ReconciliationAwaitingApproval, "state", api.ReconciliationPaused, "limit", examinedMax)
 	if found != nil {
 		for _, x := range found.Reconciliations {
-			c.add(false, "reconciliation", "id", x.ID)
+			isShown := x.State == api.ReconciliationAwaitingApproval && slices.Contains(c.asking, x.Mapping)
+			if !isShown {
+				c.add(false, "reconciliation", "id", x.ID)
+			}
 		}
 	}
 }

@@ -148,6 +148,22 @@ func TestOverview_NamesTheRowOfADeadLetter(t *testing.T) {
 	}
 }
 
+func TestOverview_ShowsAQuestionOnce(t *testing.T) {
+	r, _ := canned(t, map[string]string{
+		"/v1/caches": `{"caches":[{"name":"asks","state":"different","reason":"awaiting_approval","why":"1"},
+			{"name":"late","state":"behind","why":"2"},{"name":"fine","state":"in_step"}]}`,
+		"/v1/reconciliations": `{"reconciliations":[{"id":1,"mapping":"asks","state":"awaiting_approval"},
+			{"id":2,"mapping":"late","state":"awaiting_approval"},{"id":3,"mapping":"fine","state":"awaiting_approval"}]}`,
+	})
+	var got []string
+	for _, c := range attention(r, 10).concerns {
+		got = append(got, c.Link)
+	}
+	if want := []string{"cache?name=asks", "cache?name=late", "reconciliation?id=2", "reconciliation?id=3"}; !slices.Equal(got, want) {
+		t.Errorf("got the cards %q, want %q", got, want)
+	}
+}
+
 func TestCache_AStreamReadsDeadLettersAgainOnlyWhenTheyChange(t *testing.T) {
 	answers := map[string]string{"/v1/mappings/a": `{"spec":{}}`, "/v1/outbox/stats": `{"mappings":[{"mapping":"a","dead":1}]}`}
 	r, calls := canned(t, answers)
