@@ -338,6 +338,20 @@ func TestAccess_FollowerLeavesAnUnknownTokenToTheLeader(t *testing.T) {
 	}
 }
 
+func TestAccess_ListOfCachesSaysWhetherTheCallerMayOnlyRead(t *testing.T) {
+	t.Parallel()
+	e := closedEdge(t)
+	for i, c := range []struct {
+		right string
+		want  bool
+	}{{"read:*", true}, {"use:*", true}, {"operate:users", false}, {"admin:*", false}} {
+		r := e.as(fmt.Sprint("caller", i), c.right).do(get, "/v1/caches", "")
+		if got := strings.Contains(string(r.body), `"read_only":true`); r.status != 200 || got != c.want {
+			t.Errorf("%s: got %d %s, want read_only to be %t", c.right, r.status, r.body, c.want)
+		}
+	}
+}
+
 func TestAccess_OnlyOperatorsSeeTheKeyThatASpotCheckHasFound(t *testing.T) {
 	t.Parallel()
 	const key = "user:ann@example.com"

@@ -105,7 +105,8 @@ func (s *Server) listCaches(ctx context.Context, _ *struct{}) (*answer[api.Cache
 	var former []api.FormerKeys
 	s.view(func(v view) { former = health.FormerKeys(v.State, "") })
 	former = slices.DeleteFunc(former, func(f api.FormerKeys) bool { return !who.rights.Cover(access.Read, f.Cache) })
-	return &answer[api.Caches]{Index: s.revision(), Body: api.Caches{Caches: all, FormerKeys: former}}, err
+	body := api.Caches{Caches: all, FormerKeys: former, ReadOnly: !who.rights.Any(access.Operate)}
+	return &answer[api.Caches]{Index: s.revision(), Body: body}, err
 }
 
 func (s *Server) getCache(ctx context.Context, _ *struct{}) (*answer[api.Cache], error) {

@@ -164,6 +164,16 @@ func TestOverview_ShowsAQuestionOnce(t *testing.T) {
 	}
 }
 
+func TestCaches_OffersANewOneOnlyToAViewerWhoMayAddIt(t *testing.T) {
+	for answer, want := range map[string]int{`{}`: 2, `{"read_only":true}`: 0} {
+		r, _ := canned(t, map[string]string{"/v1/caches": answer})
+		html, err := render("main", view{Screen: "caches", Query: url.Values{}, Data: caches(r)})
+		if got := strings.Count(string(html), `href="tables"`); err != nil || got != want {
+			t.Errorf("%s: got %d links to the tables and the error %v, want %d", answer, got, err, want)
+		}
+	}
+}
+
 func TestCache_AStreamReadsDeadLettersAgainOnlyWhenTheyChange(t *testing.T) {
 	answers := map[string]string{"/v1/mappings/a": `{"spec":{}}`, "/v1/outbox/stats": `{"mappings":[{"mapping":"a","dead":1}]}`}
 	r, calls := canned(t, answers)

@@ -162,6 +162,7 @@ func caches(r *reader) data {
 		all := slices.DeleteFunc(worstFirst(found.Caches), func(c api.Cache) bool { return !strings.HasPrefix(c.Name, r.query.Get("prefix")) })
 		found.Caches = all[:min(len(all), cachesMax)]
 		out["Caches"], out["More"] = found, len(all)-len(found.Caches)
+		out["ReadOnly"] = found.ReadOnly
 	}
 	return out
 }
