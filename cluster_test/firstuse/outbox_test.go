@@ -88,3 +88,27 @@ func TestOutbox_GrantsOnlyToAnAccountThatExistsOnTheSourcesServer(t *testing.T) 
 	u.exec(printedSQL(printed))
 	u.want(`quiesce-node add --outbox --yes --mysql "$(echo "$M" | sed s/127.0.0.1/localhost/)"`, 0, "added the outbox of main")
 }
+
+func TestGrants_OfTheOutboxLeaveASharedAccountItsWrites(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	for _, former := range []string{"ALL ON shop_prod.*", "SELECT, INSERT ON `shop%`.*"} {
+		for _, flags := range []string{`--yes --mysql "${M}_prod"`, "--print-sql"} {
+			t.Run(former+" "+flags, func(t *testing.T) {
+				t.Parallel()
+				u := newUser(t)
+				u.exec("CREATE DATABASE shop_prod; CREATE TABLE shop_prod.t (id INT); CREATE USER shared IDENTIFIED BY 'pw'; GRANT " + former + " TO shared")
+				u.Must(t, `mkdir own; cat > own/node.yaml <<END
+node_id: n1
+data_dir: $HOME/data
+sources: {main: {dsn: "shared:pw@tcp($DB)/shop_prod"}}
+END`)
+
+				if printed := u.Must(t, "quiesce-node add own --outbox "+flags); flags == "--print-sql" {
+					u.exec(printedSQL(printed))
+				}
+				services.ExecAll(t, services.Open(t, "shared:pw@tcp("+u.addr+")/shop_prod"), "INSERT INTO t VALUES (1)", "DELETE FROM quiesce_outbox")
+			})
+		}
+	}
+}

@@ -159,6 +159,7 @@ Amazon ElastiCache refuses that command. The last line has the same rules as an 
 				}
 				return fmt.Errorf("the mapping cannot be used: %s", strings.Join(why, "; "))
 			}
+			c.say("warning: " + ownAccountsNote)
 			return c.show(got.Grants, func(w io.Writer) {
 				for _, grant := range got.Grants {
 					if strings.HasPrefix(grant, "GRANT ") {

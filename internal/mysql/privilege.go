@@ -2,7 +2,6 @@ package mysql
 
 import (
 	"context"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -37,34 +36,20 @@ func DatabaseScope(database string, partialRevokes bool) string {
 
 // PartialRevokes reports whether the server has partial_revokes, with which grants have neither wildcards nor escapes.
 func (s *Source) PartialRevokes(ctx context.Context) (on bool, err error) {
-	err = s.each(ctx, "SHOW GLOBAL VARIABLES LIKE 'partial_revokes'", nil, func(cell map[string]string) { on = cell["value"] == "ON" })
-	return on, err
+	settings, err := s.grantSettings(ctx)
+	return settings.partialRevokes, err
 }
 
 // account has what an account may do in a source's database.
 type account struct {
-	name           string // as GRANT wants it
-	database       string
-	partialRevokes bool
-	has            map[privilege]bool
-
-	// byWildcard has the privileges from grants that match the database with a wildcard. The server uses only the grant
-	// that matches best, so a new one on the database alone must repeat them.
-	byWildcard map[string]bool
-}
-
-func (a account) databaseScope() string { return DatabaseScope(a.database, a.partialRevokes) }
-
-// matches reports whether a grant on all tables of the given name applies to the database.
-func (a account) matches(name string) bool {
-	if a.partialRevokes {
-		return name == a.database
-	}
-	return like(name, a.database)
+	Grantee
+	database string
+	has      map[privilege]bool
+	roles    string // on MySQL, as SHOW GRANTS lists them
 }
 
 func (a account) may(p privilege) bool {
-	return slices.ContainsFunc([]string{p.name, "ALL PRIVILEGES"}, func(name string) bool {
+	return slices.ContainsFunc([]string{p.name, allPrivileges}, func(name string) bool {
 		return a.has[privilege{name, p.table}] || (p.table != everywhere && a.has[privilege{name, ""}])
 	})
 }
@@ -80,17 +65,21 @@ func (a account) lacks(wanted ...privilege) (grants []string) {
 	}
 
 	for _, table := range distinct(tables) {
-		scope := quote(a.database) + "." + quote(table)
-		switch table {
-		case "":
-			scope = a.databaseScope()
-			missing[table] = append(missing[table], slices.Sorted(maps.Keys(a.byWildcard))...)
-		case everywhere:
-			scope = everywhere
-		}
-		grants = append(grants, "GRANT "+strings.Join(distinct(missing[table]), ", ")+" ON "+scope+" TO "+a.name)
+		grants = append(grants, a.grant(table, distinct(missing[table]))...)
 	}
-	return grants
+	return distinct(grants)
+}
+
+// grant returns the statements that add privileges on a table, for "" on the database, or everywhere.
+func (a account) grant(table string, privileges []string) []string {
+	switch {
+	case table == everywhere:
+		return []string{"GRANT " + strings.Join(privileges, ", ") + " ON " + everywhere + " TO " + a.name}
+	case a.usesUnseenGrant:
+		return []string{"/* The account " + a.name + " relies on a grant to its user for another host, which a new grant would hide. " +
+			"Repeat that grant for this account, and then ask again. */"}
+	}
+	return Grant([]Grantee{a.Grantee}, Scope{Database: a.database, Table: table}, privileges...)
 }
 
 // MissingSelect returns the GRANT for an account that sees tables of the application, and may read none of them. Otherwise, and if the
@@ -114,56 +103,89 @@ func (s *Source) MissingSelect(ctx context.Context) string {
 const quoted = "(?:`(?:[^`]|``)*`|'(?:[^']|'')*')"
 
 var (
-	grantLine  = regexp.MustCompile(`^(GRANT|REVOKE) (.+) ON (\*|` + quoted + `)\.(\*|` + quoted + `) (?:TO|FROM) (PUBLIC|` + quoted + `)(@?)`)
-	columnList = regexp.MustCompile(`[A-Z ]+\((?:[^()` + "`" + `]|` + quoted + `)*\)`)
+	grantLine = regexp.MustCompile(`^(GRANT|REVOKE) (.+) ON (\*|` + quoted + `)\.(\*|` + quoted + `) (?:TO|FROM) (PUBLIC|` + quoted + `)(?:@(` + quoted + `))?`)
+	roleLine  = regexp.MustCompile(`^GRANT ((?:` + quoted + `@` + quoted + `,?)+) TO `)
+	// onePrivilege matches a privilege, with its columns if it has any.
+	onePrivilege = regexp.MustCompile(`[A-Z][A-Z_ ]*(?:\((?:[^()` + "`" + `]|` + quoted + `)*\))?`)
+	// opensDatabases matches the global privileges with which an account can use any database.
+	opensDatabases = regexp.MustCompile(`\b(ALL|SELECT|INSERT|UPDATE|DELETE|CREATE|DROP|ALTER|INDEX|REFERENCES|TRIGGER|VIEW|TABLES|EXECUTE|EVENT)\b`)
 )
 
 // account reads the grants of user@host, or for "" those of the session. For a definer, MariaDB ignores roles.
 func (s *Source) account(ctx context.Context, user string, definer bool) (account, error) {
-	statement := "SHOW GRANTS"
-	if user != "" {
+	statement, isOwn := "SHOW GRANTS", user == ""
+	if !isOwn {
 		statement += " FOR " + accountName(user)
 	} else if err := s.one(ctx, "SELECT CURRENT_USER()", &user); err != nil {
 		return account{}, s.wrap(ctx, err)
 	}
-	partialRevokes, err := s.PartialRevokes(ctx)
+	settings, err := s.grantSettings(ctx)
 	if err != nil {
 		return account{}, err
 	}
 
-	a := account{name: accountName(user), database: s.database, partialRevokes: partialRevokes,
-		has: map[privilege]bool{}, byWildcard: map[string]bool{}}
-	err = s.each(ctx, statement, nil, func(cell map[string]string) {
+	// The session is in the database, so some grant must allow that.
+	grantee := Grantee{name: accountName(user), grantSettings: settings, usesUnseenGrant: isOwn}
+	a, err := s.readGrants(ctx, statement, account{Grantee: grantee, database: s.database}, definer)
+	if a.roles != "" { // MySQL prints the privileges of active roles as the account's own
+		a.byRoles = a.own
+	}
+	return a, err
+}
+
+// readGrants adds the result of a SHOW GRANTS to an account.
+func (s *Source) readGrants(ctx context.Context, statement string, a account, definer bool) (account, error) {
+	a.has = map[privilege]bool{}
+	err := s.each(ctx, statement, nil, func(cell map[string]string) {
 		for _, line := range cell {
-			if m := grantLine.FindStringSubmatch(line); m != nil && (!definer || m[5] == "PUBLIC" || m[6] != "") {
-				a.note(m[1] == "GRANT", m[2], m[3], m[4])
+			if m := roleLine.FindStringSubmatch(line); m != nil {
+				a.roles = strings.TrimPrefix(a.roles+","+m[1], ",")
 			}
+			a.note(line, definer)
 		}
 	})
 	return a, err
 }
 
-// note takes over one line of SHOW GRANTS. Privileges on single columns do not count.
-func (a account) note(granted bool, privileges, database, table string) {
+// note takes over one line of SHOW GRANTS. Privileges on single columns do not count for [account.may].
+func (a *account) note(line string, definer bool) {
+	m := grantLine.FindStringSubmatch(line)
+	if m == nil {
+		return
+	}
+	granted, database, table, grantee, host := m[1] == "GRANT", m[3], m[4], m[5], m[6]
+	privileges := slices.DeleteFunc(onePrivilege.FindAllString(m[2], -1), func(name string) bool { return name == "USAGE" })
+
 	var scopes []string
-	wildcard := false
 	switch {
 	case database == "*":
 		scopes = []string{everywhere, ""}
-	case table == "*" && a.matches(unquote(database)):
+	case table == "*" && a.matches(unquote(database), a.database):
 		scopes = []string{""}
-		wildcard = quote(unquote(database))+".*" != a.databaseScope()
-	case table != "*" && unquote(database) == a.database:
+	case table != "*" && a.isSameName(unquote(database), a.database):
 		scopes = []string{unquote(table)}
 	}
+	if len(scopes) == 1 || (database == "*" && opensDatabases.MatchString(m[2])) {
+		a.usesUnseenGrant = false
+	}
 
-	for name := range strings.SplitSeq(columnList.ReplaceAllString(privileges, ""), ",") {
+	isOfRole := host == "" && grantee != "PUBLIC"
+	if definer && isOfRole {
+		return
+	}
+	for _, name := range privileges {
 		for _, scope := range scopes {
-			a.has[privilege{strings.TrimSpace(name), scope}] = granted
+			a.has[privilege{name, scope}] = granted
 		}
-		if wildcard {
-			a.byWildcard[strings.TrimSpace(name)] = true
+	}
+
+	if granted && host != "" && database != "*" {
+		held := heldGrant{host: unquote(host), database: unquote(database), privileges: privileges,
+			hasGrantOption: strings.HasSuffix(line, " WITH GRANT OPTION")}
+		if table != "*" {
+			held.table = unquote(table)
 		}
+		a.own = append(a.own, held)
 	}
 }
 

@@ -316,6 +316,7 @@ func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, n
 		return fmt.Errorf("the MySQL password in %s is empty, or has a backslash or a control character, so init cannot create its account; "+
 			"write another one there", r.dir)
 	}
+	servers.ReadGrants(ctx, account.User)
 	run, err := r.confirmSQL(servers, account)
 	if err != nil {
 		return err

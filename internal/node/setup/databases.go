@@ -69,14 +69,14 @@ func (s *Servers) matching(present []string, pattern string) []string {
 
 func (s *Servers) noteScopes(covered Coverage) {
 	if covered.Future {
-		s.furtherScopes = append(s.furtherScopes, mysql.PatternScope(covered.Name))
+		s.furtherScopes = append(s.furtherScopes, mysql.Scope{Database: covered.Name, IsPattern: true})
 	}
 	for _, database := range covered.Present {
 		if !covered.Future && database != s.MySQL.Database {
-			s.furtherScopes = append(s.furtherScopes, mysql.DatabaseScope(database, s.partialRevokes))
+			s.furtherScopes = append(s.furtherScopes, mysql.Scope{Database: database})
 		}
 	}
 
-	slices.Sort(s.furtherScopes)
+	slices.SortFunc(s.furtherScopes, func(a, b mysql.Scope) int { return strings.Compare(a.Database, b.Database) })
 	s.furtherScopes = slices.Compact(s.furtherScopes)
 }

@@ -30,10 +30,11 @@ type Servers struct {
 	needsMarker, hasMarker bool
 	rds, partialRevokes    bool
 	mariaDB                bool
-	ignoresCase            bool     // in the names of databases
-	furtherScopes          []string // of the grants on other databases: see AddDatabases
+	ignoresCase            bool          // in the names of databases
+	furtherScopes          []mysql.Scope // of the grants on other databases: see AddDatabases
 	policy                 passwordPolicy
-	hosts                  []string // for which the node's account is created
+	hosts                  []string                 // for which the node's account is created
+	existing               map[string]mysql.Grantee // by host: see ReadGrants
 	account                *mysql.Account
 }
 

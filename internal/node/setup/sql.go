@@ -3,6 +3,7 @@ package setup
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -23,25 +24,35 @@ type Capture struct {
 
 func (c Capture) hasOutbox() bool { return c.Triggers || c.Outbox }
 
-// accountNames returns the accounts of a user on some hosts, as GRANT names them.
-func accountNames(user string, hosts []string) (names []string) {
-	for _, host := range hosts {
-		names = append(names, literal(user)+"@"+literal(host))
+// namesOf returns some accounts as a GRANT lists them.
+func namesOf(accounts []mysql.Grantee) string {
+	var names []string
+	for _, account := range accounts {
+		names = append(names, account.Name())
 	}
-	return names
+	return strings.Join(names, ", ")
+}
+
+// ReadGrants makes [Servers.Statements] keep the privileges of a user that may exist already. It does nothing if they may not be read.
+func (s *Servers) ReadGrants(ctx context.Context, user string) {
+	s.existing, _ = s.account.Grantees(ctx, user)
 }
 
 // Statements returns the SQL that creates the account, with all that it needs. It needs no SUPER, and grants none.
 func (s *Servers) Statements(a Account, capture Capture) []string {
 	var all []string
-	names := accountNames(a.User, s.hosts)
-	for _, name := range names {
-		all = append(all, "CREATE USER IF NOT EXISTS "+name+" IDENTIFIED BY "+literal(a.Password))
+	var accounts []mysql.Grantee
+	for _, host := range s.hosts {
+		grantee, exists := s.existing[host]
+		if !exists {
+			grantee = mysql.NewGrantee(a.User, host, s.partialRevokes)
+		}
+		accounts = append(accounts, grantee)
+		all = append(all, "CREATE USER IF NOT EXISTS "+grantee.Name()+" IDENTIFIED BY "+literal(a.Password))
 	}
 
-	account := strings.Join(names, ", ")
+	account := namesOf(accounts)
 	grant := func(privileges, scope string) { all = append(all, "GRANT "+privileges+" ON "+scope+" TO "+account) }
-	allTables := mysql.DatabaseScope(s.MySQL.Database, s.partialRevokes)
 
 	monitor := "REPLICATION CLIENT" // with which it sees whether the server is a replica that lags behind
 	if s.mariaDB && !s.rds {        // the master user of Amazon RDS cannot grant it
@@ -53,7 +64,7 @@ func (s *Servers) Statements(a Account, capture Capture) []string {
 	}
 
 	if capture.hasOutbox() {
-		all = append(all, s.outboxStatements(account)...)
+		all = append(all, s.outboxStatements(accounts)...)
 	}
 	if capture.Triggers {
 		grant("PROCESS, "+monitor, "*.*")
@@ -61,10 +72,10 @@ func (s *Servers) Statements(a Account, capture Capture) []string {
 	}
 
 	if !capture.Outbox {
-		grant("SELECT, REFERENCES", allTables)
+		all = append(all, mysql.Grant(accounts, mysql.Scope{Database: s.MySQL.Database}, "SELECT", "REFERENCES")...)
 	}
 	for _, scope := range s.furtherScopes {
-		grant("SELECT, REFERENCES", scope)
+		all = append(all, mysql.Grant(accounts, scope, "SELECT", "REFERENCES")...)
 	}
 	grant("REPLICATION SLAVE, "+monitor+", PROCESS", "*.*")
 	if s.needsMarker {
@@ -78,17 +89,16 @@ func (s *Servers) Statements(a Account, capture Capture) []string {
 
 // OutboxStatements returns the SQL that adds the outbox to a source whose account exists. own is the address that the nodes use.
 func (s *Servers) OutboxStatements(ctx context.Context, own address.MySQL) ([]string, error) {
-	names, err := s.existingAccounts(ctx, own)
+	accounts, err := s.existingAccounts(ctx, own)
 	if err != nil {
 		return nil, err
 	}
-	account := strings.Join(names, ", ")
-	return append(s.outboxStatements(account), "GRANT PROCESS ON *.* TO "+account), nil // with which it sees a TRUNCATE
+	return append(s.outboxStatements(accounts), "GRANT PROCESS ON *.* TO "+namesOf(accounts)), nil // with which it sees a TRUNCATE
 }
 
 // existingAccounts returns the accounts of the nodes on this server. It never guesses, because MariaDB can respond to a GRANT for an
 // unknown account by creating it without a password.
-func (s *Servers) existingAccounts(ctx context.Context, own address.MySQL) ([]string, error) {
+func (s *Servers) existingAccounts(ctx context.Context, own address.MySQL) ([]mysql.Grantee, error) {
 	here, err := s.account.Fingerprint(ctx)
 	if err != nil {
 		return nil, err
@@ -98,48 +108,55 @@ func (s *Servers) existingAccounts(ctx context.Context, own address.MySQL) ([]st
 		return nil, fmt.Errorf("the source is at %s, and --mysql leads to another server; correct that address, or choose another --name", own.Addr)
 	}
 
-	var hosts []string
-	_ = s.account.Each(ctx, "SELECT Host AS host FROM mysql.user WHERE User = ? ORDER BY 1", []any{own.User}, // not every administrator may
-		func(cell map[string]string) { hosts = append(hosts, cell["host"]) })
-	switch {
-	case len(hosts) > 0:
-		return accountNames(own.User, hosts), nil
-	case loginErr != nil:
-		return nil, fmt.Errorf("the nodes' account %s was not found; create it first, or name an administrator who may read mysql.user: %w",
-			own.User, loginErr)
+	var accounts []mysql.Grantee
+	byHost, _ := s.account.Grantees(ctx, own.User) // not every administrator may read them
+	for _, host := range slices.Sorted(maps.Keys(byHost)) {
+		accounts = append(accounts, byHost[host])
 	}
-	return []string{current}, nil
+
+	const askAdministrator = "name an administrator who may read the database mysql with --mysql"
+	switch {
+	case len(accounts) > 0:
+		return accounts, nil
+	case loginErr != nil:
+		return nil, fmt.Errorf("the nodes' account %s was not found; create it first, or %s: %w", own.User, askAdministrator, loginErr)
+	case current.UsesUnseenGrant():
+		return nil, fmt.Errorf("the account %s relies on a grant to its user for another host, which a new grant could hide; %s",
+			current.Name(), askAdministrator)
+	}
+	return []mysql.Grantee{current}, nil
 }
 
-// logInAs returns the account that an address logs in to, as GRANT names it, and the fingerprint of its database.
-func logInAs(ctx context.Context, own address.MySQL) (name, fingerprint string, err error) {
+// logInAs returns the account that an address logs in to, and the fingerprint of its database.
+func logInAs(ctx context.Context, own address.MySQL) (self mysql.Grantee, fingerprint string, err error) {
 	account, err := mysql.OpenAccount(mysql.Config{Name: "main", DSN: own.URL(), Setting: "the nodes' configuration",
 		DialTimeout: dialWithin, QueryTimeout: statementWithin})
 	if err != nil {
-		return "", "", err
+		return self, "", err
 	}
 	defer account.Close()
 
-	if name, err = account.CurrentUser(ctx); err != nil {
-		return "", "", err
+	if self, err = account.Self(ctx); err != nil {
+		return self, "", err
 	}
 	fingerprint, err = account.Fingerprint(ctx)
-	return name, fingerprint, err
+	return self, fingerprint, err
 }
 
-// outboxStatements returns the SQL that creates the outbox tables, and lets an account use them.
-func (s *Servers) outboxStatements(account string) (all []string) {
+// outboxStatements returns the SQL that creates the outbox tables, and lets some accounts use them.
+func (s *Servers) outboxStatements(accounts []mysql.Grantee) (all []string) {
 	database := mysql.Quote(s.MySQL.Database)
 	for _, create := range mysql.OutboxTables {
 		all = append(all, strings.Replace(create, " quiesce_", " "+database+".quiesce_", 1))
 	}
 
-	// Without TRIGGER, the account cannot see that a trigger is missing.
-	grant := func(privileges, scope string) { all = append(all, "GRANT "+privileges+" ON "+scope+" TO "+account) }
-	grant("SELECT, REFERENCES, TRIGGER", mysql.DatabaseScope(s.MySQL.Database, s.partialRevokes))
-	grant("DELETE", database+".quiesce_outbox")
-	grant("INSERT", database+".quiesce_refused")
-	grant("INSERT, DELETE", database+".quiesce_fence")
+	grant := func(table string, privileges ...string) {
+		all = append(all, mysql.Grant(accounts, mysql.Scope{Database: s.MySQL.Database, Table: table}, privileges...)...)
+	}
+	grant("", "SELECT", "REFERENCES", "TRIGGER") // without TRIGGER, the account cannot see that a trigger is missing
+	grant("quiesce_outbox", "DELETE")
+	grant("quiesce_refused", "INSERT")
+	grant("quiesce_fence", "INSERT", "DELETE")
 	return all
 }
 
