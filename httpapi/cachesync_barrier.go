@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 // cacheBarriers is an optional part of Caches.
@@ -32,6 +33,10 @@ func (s *Server) barrier(ctx context.Context, b *api.Barrier) (*answer[api.Barri
 	result, served := barriers.Barrier(waiting, caches)
 	stop()
 	result.Empty = len(caches) == 0 && forbidden
+	if result.Incident != nil {
+		result.Incident = incidentShownTo(exchangeOf(ctx).who(), *result.Incident)
+		result.Why += explain.IncidentEvidence(*result.Incident)
+	}
 
 	// This node must have led all the time, because another leader may have taken changes that it did not see.
 	if err := s.fresh(ctx, api.Linearizable); err != nil {

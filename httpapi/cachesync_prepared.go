@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -79,6 +80,23 @@ func (s *Server) fenceWarning(source string) string {
 	}
 	return fmt.Sprintf("the source %s has no table %s that its outbox account can use, so events that are neither submitted nor cancelled "+
 		"keep their cache behind. To create it and grant its use, run: %s", source, fenceTable, mapping.OutboxCommand(source))
+}
+
+// fenceNotices returns the warnings that applications have got with prepared events, and that still apply.
+func (s *Server) fenceNotices(ctx context.Context) (notices []string) {
+	for key := range s.fenceless.Range {
+		source := key.(string)
+		if !exchangeOf(ctx).who().rights.Cover(access.Read, source) {
+			continue
+		}
+
+		s.checkFences(ctx, source)
+		if warning := s.fenceWarning(source); warning != "" {
+			notices = append(notices, "Applications prepare events, but "+warning)
+		}
+	}
+	slices.Sort(notices)
+	return notices
 }
 
 // endPrepared returns the operation submit or cancel.

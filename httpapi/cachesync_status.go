@@ -57,12 +57,8 @@ func cacheShownTo(who caller, cache api.Cache) api.Cache {
 	}
 
 	if cache.Incident != nil {
-		shown := *cache.Incident
-		if !who.rights.Cover(access.Read, shown.Server) {
-			shown.Address, shown.Error = "", ""
-		}
-		cache.Incident = &shown
-		cache.Why += explain.IncidentEvidence(shown)
+		cache.Incident = incidentShownTo(who, *cache.Incident)
+		cache.Why += explain.IncidentEvidence(*cache.Incident)
 	}
 
 	switch p := cache.Pause; {
@@ -73,6 +69,14 @@ func cacheShownTo(who caller, cache api.Cache) api.Cache {
 		cache.Why += fmt.Sprintf(": %q", p.Reason)
 	}
 	return cache
+}
+
+// incidentShownTo removes the address and the error of a server that is outside a caller's scope.
+func incidentShownTo(who caller, incident api.Incident) *api.Incident {
+	if !who.rights.Cover(access.Read, incident.Server) {
+		incident.Address, incident.Error = "", ""
+	}
+	return &incident
 }
 
 // captures is implemented by [Relays] that also read binary logs.

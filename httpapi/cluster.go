@@ -25,6 +25,7 @@ func (s *Server) cluster(ctx context.Context, in *Consistent) (*answer[api.Clust
 		return nil, err
 	}
 	out.Body.Warnings = slices.Concat(out.Body.Warnings, s.serverWarnings(ctx, out.Body.Nodes))
+	out.Body.Notices = slices.Concat(out.Body.Notices, s.fenceNotices(ctx))
 	out.Body.OutdatedTokens = s.outdated.shownTo(exchangeOf(ctx).who())
 	out.Body.FeatureLevel = api.FeatureLevel
 	out.Body.Caller = s.allowance(exchangeOf(ctx).who())

@@ -45,6 +45,11 @@ func (s *Server) examine(ctx context.Context, kind string, servers []api.Server,
 	survey := <-answer
 	for i := range servers {
 		servers[i].ReachedBy, servers[i].NotReachedBy = survey.Server(asked[i])
+		for _, lacking := range survey.LackingAccounts() {
+			if kind == reach.Source && lacking.Source == servers[i].Name {
+				servers[i].LackingAccount = slices.Compact(slices.Sorted(slices.Values(append(servers[i].LackingAccount, lacking.Nodes...))))
+			}
+		}
 	}
 }
 

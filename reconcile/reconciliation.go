@@ -261,6 +261,9 @@ func (p Parts) forComparer(record fsm.Mapping, m *mapping.Mapping) compare.Parts
 	source, _ := p.sourceOf(record)
 	parts := compare.Parts{Name: record.Name, Mapping: m, Log: p.Log, Source: source, Target: p.Targets[record.Target],
 		Deliveries: p.Acknowledged, Relays: p.Relays, AdoptedByOthers: p.AdoptedByOthers}
+	if p.BinlogRelays != nil && m.Spec().Way == mapping.WayBinlog {
+		parts.Relays = p.BinlogRelays
+	}
 	if target := p.Measured[record.Target]; target != nil {
 		parts.NoRoom = (&roomCheck{log: p.Log, mapping: record.Name, target: target}).noRoom
 	}

@@ -56,6 +56,9 @@ type Parts struct {
 	// Shards reads the rows of sharded mappings. If it is nil, their source counts as missing.
 	Shards *shard.Reader
 
+	// BinlogRelays replaces Relays for the mappings that follow the binary log. It may be nil.
+	BinlogRelays Relays
+
 	// RenewsExpiry makes the first repair of a changed mapping give each key the mapping's expiry.
 	RenewsExpiry bool
 	// Found is told of the differences that spot checks have confirmed, and decides on their repair. If it is nil, the task

@@ -16,6 +16,8 @@ type BarrierResult struct {
 	Reason  string `json:"reason,omitempty" doc:"Why it may, as a code that programs can rely on, such as paused. The status of a cache has the same codes"`
 	Why     string `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
 
+	Incident *Incident `json:"incident,omitempty" doc:"The failure of a server that holds that cache up, if one is known"`
+
 	Empty bool `json:"empty,omitempty" doc:"The barrier covered nothing, because the token may use none of the cluster's caches"`
 	// Behind is a pointer, so that results can be compared with ==.
 	Behind *[]string `json:"behind,omitempty" doc:"All caches that may lack some changes. The other covered caches are current"`

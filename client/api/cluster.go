@@ -134,6 +134,8 @@ type Server struct {
 	ReachedBy    []string `json:"reached_by,omitempty" doc:"Voters that have just got a response from it"`
 	NotReachedBy []string `json:"not_reached_by,omitempty" doc:"Voters that have just tried and got none"`
 
+	LackingAccount []string `json:"lacking_account,omitempty" doc:"Of a source: voters whose configuration lacks one of its accounts that other voters have"`
+
 	Incident *Incident `json:"incident,omitempty" doc:"Its present failure, if that holds up a cache that the caller may read"`
 }
 

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -48,7 +49,7 @@ func incidents() []incident {
 			way: api.WayTrigger},
 		{name: "the password has expired", server: "source", says: "has expired; set a new one", cause: expirePassword},
 		{name: "failed logins have blocked the account", server: "source", says: "blocked after too many failed logins", cause: blockAccount},
-		{name: "the outbox table is locked", server: "source", says: "lock on the table quiesce_outbox", cause: lockOutbox},
+		{name: "the outbox table is locked", server: "source", says: "lock on the table quiesce_outbox", cause: lockOutbox, way: api.WayTrigger},
 		{name: "SELECT is revoked", server: "source", says: "denies the account a privilege", quotes: "SELECT command denied", everyDay: true,
 			before: alwaysReadRows, cause: revokeSelect},
 		{name: "SELECT is revoked before a repair", server: "source", says: "denies the account a privilege", quotes: "SELECT command denied",
@@ -208,6 +209,16 @@ func oneServerOfARedisClusterFails(s *scene) string {
 		return failing.Thaw
 	})
 	s.suffer(failing.Addr, "Redis has too many connections", func() func() { return useUpClients(failing) })
+
+	failing.Kill()
+	s.awaitText("a barrier", func() string {
+		var result api.BarrierResult
+		s.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/barrier", Body: api.Barrier{WaitMs: 1000}}, &result)
+		return result.Why
+	}, failing.Addr)
+	s.run(s.t, "quiesce --timeout 3s cache wait").Want(s.t, 75, failing.Addr)
+	failing.Start()
+	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 	return reported
 }
 

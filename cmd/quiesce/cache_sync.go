@@ -79,6 +79,9 @@ func serverTable(kind string, servers []api.Server) *table {
 		if p.Differs {
 			remarks = append(remarks, "its nodes name different servers: compare their files")
 		}
+		if len(p.LackingAccount) > 0 {
+			remarks = append(remarks, "an account that other nodes have is missing on "+strings.Join(p.LackingAccount, " ")+": see quiesce why")
+		}
 		if len(p.NotReachedBy) > 0 {
 			remarks = append(remarks, "not reached by "+strings.Join(p.NotReachedBy, " "))
 		}
@@ -121,6 +124,7 @@ Managed servers refuse some grants. Those come last, and --provider leaves them 
 			if mysql.DatabaseScope(database, true) != mysql.DatabaseScope(database, false) {
 				fmt.Fprintf(c.out, partialRevokesNote, partialRevokes, !partialRevokes)
 			}
+			fmt.Fprintln(c.out, "-- "+ownAccountsNote)
 			writeStatements(c.out, mysql.OutboxGrants(database, partialRevokes))
 			writeStatements(c.out, binlog.Setup(database, partialRevokes))
 			if app != "" {
@@ -142,6 +146,9 @@ Managed servers refuse some grants. Those come last, and --provider leaves them 
 const providers = "rds, aurora, azure, cloudsql or alibaba"
 
 var providersWithPartialRevokes = []string{"aurora", "cloudsql"}
+
+// ownAccountsNote goes with grants that are printed without knowledge of the account's present ones.
+const ownAccountsNote = "use these grants only for accounts that belong to Quiesce alone: a grant on a database can hide a wider one that the account has"
 
 const partialRevokesNote = `-- How a grant names this database depends on the setting partial_revokes of MySQL, which MariaDB does not have.
 -- This script assumes that it is %t. If it is not, print the script again with --partial-revokes=%t.

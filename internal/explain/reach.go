@@ -78,6 +78,12 @@ func ServerWarnings(server string, lacking, others []string) (warnings []string)
 	return warnings
 }
 
+// LackingAccount returns a sentence about nodes that lack an optional account of a source, such as "outbox".
+func LackingAccount(nodes []string, source, account string) string {
+	return fmt.Sprintf("The configuration of %s lacks sources.%s.%s.dsn, which other nodes have. Give all nodes the same accounts, "+
+		"and send SIGHUP to each node whose file has changed.", joined(nodes), source, account)
+}
+
 // joined returns "a", "a and b" or "a, b and c".
 func joined(words []string) string {
 	if len(words) < 2 {

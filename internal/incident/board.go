@@ -29,8 +29,10 @@ const (
 	Connecting    Activity = "opening a connection"
 	Probing       Activity = "checking the server"
 	ReadingBinlog Activity = "reading the binary log"
-	ReadingOutbox Activity = "reading the outbox table"
 )
+
+// ReadingOutbox concerns the caches of a source that do not follow the binary log.
+const ReadingOutbox Activity = "reading the outbox table"
 
 // These activities concern one cache, because an account may lack the privileges for only its table or its keys.
 const (
@@ -93,25 +95,33 @@ func (b *Board) Note(attempt Attempt, err error) {
 
 // Of returns the incident of a server, or nil. It includes the activities of one cache, unless that name is empty.
 func (b *Board) Of(kind fsm.ServerKind, server, cache string) *api.Incident {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
 	// The most basic activity comes first, because its failure explains those of the others.
-	for _, activity := range []Activity{Connecting, Probing, ReadingBinlog, ReadingOutbox, ReadingRows, WritingKeys} {
+	for _, activity := range []Activity{Connecting, Probing, ReadingBinlog, ReadingRows, WritingKeys} {
 		attempt := Attempt{Kind: kind, Server: server, Activity: activity}
 		if activity == ReadingRows || activity == WritingKeys {
 			attempt.Cache = cache
 		}
 
-		s, failing := b.streaks[attempt]
-		if failing && !s.isForgotten() && s.last.Sub(s.first) >= reportedAfter {
-			return b.describe(attempt, s)
+		if found := b.incidentOf(attempt); found != nil {
+			return found
 		}
 	}
 	return nil
 }
 
-func (b *Board) describe(attempt Attempt, s streak) *api.Incident {
+// OfOutbox returns the incident of a source's outbox tables, or nil.
+func (b *Board) OfOutbox(source string) *api.Incident {
+	return b.incidentOf(Attempt{Kind: fsm.ServerSource, Server: source, Activity: ReadingOutbox})
+}
+
+func (b *Board) incidentOf(attempt Attempt) *api.Incident {
+	b.mu.Lock()
+	s, failing := b.streaks[attempt]
+	b.mu.Unlock()
+	if !failing || s.isForgotten() || s.last.Sub(s.first) < reportedAfter {
+		return nil
+	}
+
 	return &api.Incident{
 		Kind:     string(attempt.Kind),
 		Server:   attempt.Server,

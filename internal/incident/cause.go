@@ -58,6 +58,9 @@ func Cause(kind fsm.ServerKind, err error) string {
 	if diagnosis, ok := errors.AsType[*Diagnosis](err); ok {
 		return diagnosis.Cause
 	}
+	if unusable, ok := errors.AsType[*mysql.TableError](err); ok {
+		return unusable.Problem
+	}
 	if failure := address.FailureOf(err); failure != nil {
 		return failure.Text
 	}
@@ -88,6 +91,9 @@ func Cause(kind fsm.ServerKind, err error) string {
 func nextStep(err error) string {
 	if diagnosis, ok := errors.AsType[*Diagnosis](err); ok {
 		return diagnosis.Next
+	}
+	if unusable, ok := errors.AsType[*mysql.TableError](err); ok {
+		return unusable.Command
 	}
 	return ""
 }

@@ -41,7 +41,7 @@ func (o *OutboxSource) Probe(ctx context.Context, id string) (FenceVerdict, erro
 		return FenceOpen, nil
 	}
 	if err != nil {
-		return "", o.wrapProbe(ctx, err)
+		return "", o.diagnose(ctx, probingFences, err)
 	}
 	if n, err := done.RowsAffected(); err != nil || n == 1 {
 		return FenceRolledBack, o.wrap(ctx, err)
@@ -53,7 +53,7 @@ func (o *OutboxSource) Probe(ctx context.Context, id string) (FenceVerdict, erro
 	case errors.Is(err, sql.ErrNoRows): // it was just purged, so it was old
 		return FenceCommitted, nil
 	case err != nil:
-		return "", o.wrapProbe(ctx, err)
+		return "", o.diagnose(ctx, probingFences, err)
 	case probe:
 		return FenceRolledBack, nil
 	}
@@ -86,7 +86,7 @@ func (o *OutboxSource) PurgeFences(ctx context.Context, rule FencePurge) (purged
 		n, err := o.deleteFences(ctx, ids)
 		purged += n
 		if err != nil || last == "" {
-			return purged, o.wrap(ctx, err)
+			return purged, o.diagnose(ctx, deletingFences, err)
 		}
 		after = last
 	}

@@ -102,7 +102,7 @@ func (o *OutboxSource) Read(ctx context.Context, limit int) (OutboxBatch, error)
 	const n = OutboxKeyBytesMax
 	rows, err := o.source.pool.QueryContext(bounded, selectOutbox, n, n+1, n+1, n+1, limit)
 	if err != nil {
-		return OutboxBatch{}, o.wrap(ctx, err)
+		return OutboxBatch{}, o.diagnose(ctx, readingOutbox, err)
 	}
 	defer rows.Close()
 	batch, err := scanOutbox(rows)
@@ -173,7 +173,7 @@ func (o *OutboxSource) Delete(ctx context.Context, ids []uint64) error {
 	bounded, cancel := context.WithTimeout(ctx, o.source.queryTimeout)
 	defer cancel()
 	_, err := o.source.pool.ExecContext(bounded, deleteOutbox, listOf(ids))
-	return o.wrap(ctx, err)
+	return o.diagnose(ctx, deletingOutbox, err)
 }
 
 // account reads the account's grants. If they have changed, it ends the sessions, which keep the privileges of their start.
@@ -210,13 +210,15 @@ func (o *OutboxSource) Refuse(ctx context.Context, refusals []Refusal) error {
 	}
 	bounded, cancel := context.WithTimeout(ctx, o.source.queryTimeout)
 	defer cancel()
-	return o.wrap(ctx, o.refuse(bounded, refusals))
+	use, err := o.refuse(bounded, refusals)
+	return o.diagnose(ctx, use, err)
 }
 
-func (o *OutboxSource) refuse(ctx context.Context, refusals []Refusal) error {
+// refuse also returns the use of the statement that has failed.
+func (o *OutboxSource) refuse(ctx context.Context, refusals []Refusal) (tableUse, error) {
 	tx, err := o.source.pool.BeginTx(ctx, nil)
 	if err != nil {
-		return err
+		return deletingOutbox, err
 	}
 	defer tx.Rollback() // does nothing after a commit
 	ids := make([]uint64, len(refusals))
@@ -231,17 +233,18 @@ func (o *OutboxSource) refuse(ctx context.Context, refusals []Refusal) error {
 	for _, statement := range []struct {
 		text string
 		args []any
+		use  tableUse
 	}{
-		{lockOutbox, []any{list}},
+		{lockOutbox, []any{list}, deletingOutbox},
 		{"INSERT INTO quiesce_refused (id, mapping, pk, old_key, new_key, created_at, reason) SELECT id, mapping, pk, old_key, new_key, created_at, CASE id" + reasons.String() +
-			" END FROM quiesce_outbox WHERE id IN (" + numbersOf(ids) + ")", args},
-		{deleteOutbox, []any{list}},
+			" END FROM quiesce_outbox WHERE id IN (" + numbersOf(ids) + ")", args, insertingRefused},
+		{deleteOutbox, []any{list}, deletingOutbox},
 	} {
 		if _, err := tx.ExecContext(ctx, statement.text, statement.args...); err != nil {
-			return err
+			return statement.use, err
 		}
 	}
-	return tx.Commit()
+	return deletingOutbox, tx.Commit()
 }
 
 func clipRunes(s string, runesMax int) string {

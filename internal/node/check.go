@@ -349,10 +349,27 @@ func checkOutbox(ctx context.Context, name string, c config.SourceConfig) (strin
 	}
 	defer source.Close()
 
-	if _, err = source.Read(ctx, 1); errors.Is(err, mysql.ErrNoTables) { // the first cache creates them
-		err = doubt{err}
+	_, err = source.Read(ctx, 1)
+	if errors.Is(err, mysql.ErrNoTables) { // the first cache creates them
+		return "", doubt{err}
 	}
-	return "reads the outbox table", err
+	if err != nil {
+		return "", withAdvice(err)
+	}
+
+	relayErr, otherErr := source.TryWrites(ctx)
+	if relayErr == nil && otherErr != nil {
+		return "", doubt{withAdvice(otherErr)}
+	}
+	return "reads the outbox table", withAdvice(relayErr)
+}
+
+// withAdvice puts the fix into the error of an unusable outbox table.
+func withAdvice(err error) error {
+	if unusable, ok := errors.AsType[*mysql.TableError](err); ok {
+		return errors.New(unusable.Advice())
+	}
+	return err
 }
 
 func checkTarget(ctx context.Context, name string, c config.TargetConfig) (string, error) {

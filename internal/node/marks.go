@@ -5,6 +5,7 @@ type relayMarks interface {
 	Mark(source string) uint64
 	Drained(source string, mark uint64) bool
 	Absent(source string, mark uint64) bool
+	IsFailing(source string) bool
 }
 
 // captureMarks has the methods of the reader of binary logs. Its marks wrap around.
@@ -19,6 +20,8 @@ type captureMarks interface {
 type jointMarks struct {
 	Relay   relayMarks
 	Capture captureMarks
+
+	ignoresFailingRelay bool
 }
 
 // Mark returns a mark for the present moment.
@@ -32,6 +35,15 @@ func (m jointMarks) Drained(source string, mark uint64) bool {
 	readingsSince := uint32(now) - uint32(mark>>32)
 	relayMark := now - uint64(readingsSince)
 
-	unused := m.Capture.Serves(source) && m.Relay.Absent(source, relayMark) // only a cache that needs the outbox table creates it
-	return (unused || m.Relay.Drained(source, relayMark)) && m.Capture.Drained(source, uint32(mark))
+	// Only a cache that needs the outbox table creates it. If it was dropped, the relay has given those caches a gap.
+	hasNoTable := m.Capture.Serves(source) && m.Relay.Absent(source, relayMark)
+	isIgnored := m.ignoresFailingRelay && m.Relay.IsFailing(source)
+	return (hasNoTable || isIgnored || m.Relay.Drained(source, relayMark)) && m.Capture.Drained(source, uint32(mark))
+}
+
+// forBinlog returns the marks for a cache that follows the binary log. Applications may report its rows too, so it waits for a relay
+// that works. It does not depend on one, so it goes on while the outbox is broken.
+func (m jointMarks) forBinlog() jointMarks {
+	m.ignoresFailingRelay = true
+	return m
 }

@@ -5,11 +5,15 @@ import (
 	"testing"
 )
 
-type fakeRelay struct{ begun, drained, absent uint64 }
+type fakeRelay struct {
+	begun, drained, absent uint64
+	failing                bool
+}
 
 func (r *fakeRelay) Mark(string) uint64                 { return r.begun }
 func (r *fakeRelay) Drained(_ string, mark uint64) bool { return r.drained > mark }
 func (r *fakeRelay) Absent(_ string, mark uint64) bool  { return r.absent > mark }
+func (r *fakeRelay) IsFailing(string) bool              { return r.failing }
 
 type fakeCapture struct {
 	serves         bool
@@ -48,5 +52,27 @@ func TestMarks_MissingOutboxTableCountsOnlyWithCapture(t *testing.T) {
 		if got := marks.Drained("main", mark); got != serves {
 			t.Errorf("with capture %t: drained is %t", serves, got)
 		}
+	}
+}
+
+func TestMarks_OnlyTheBinaryLogsCachesIgnoreAFailingRelay(t *testing.T) {
+	t.Parallel()
+	r, c := &fakeRelay{}, &fakeCapture{serves: true}
+	marks := jointMarks{Relay: r, Capture: c}
+	mark := marks.Mark("main")
+
+	c.drained = 1
+	if marks.forBinlog().Drained("main", mark) {
+		t.Error("a cache that follows the binary log does not wait for a relay that works")
+	}
+
+	r.failing = true
+	if outbox, binlog := marks.Drained("main", mark), marks.forBinlog().Drained("main", mark); outbox || !binlog {
+		t.Errorf("with a failing relay, drained is %t for the outbox and %t for the binary log, want false and true", outbox, binlog)
+	}
+
+	c.drained = 0
+	if marks.forBinlog().Drained("main", mark) {
+		t.Error("a failing relay excuses an unread binary log")
 	}
 }

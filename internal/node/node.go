@@ -72,6 +72,7 @@ func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)
 	}
 	n.prober = reach.NewProber(cfg.NodeID, n.security.dialer(true), n.present.ping)
 	n.prober.Identify = n.present.identify
+	n.prober.Accounts = n.present.accounts
 	n.prober.ConfigFile = cfg.File
 	n.backups = newBackups(cfg.NodeID, cfg.Backup, nil, log) // peers may ask for its status as soon as the replica is open
 	if n.replica, err = replica.Open(n.replicaConfig(fatal)); err != nil {
@@ -97,7 +98,7 @@ func (n *Node) replicaConfig(fatal func(error)) replica.Config {
 		HTTPAddr: n.listener.Addr().String(), Version: n.version,
 		ElectionTimeout: n.cfg.ElectionTimeout, StoreLimit: n.cfg.DiskTimeout, MinVoters: n.cfg.MinVoters, OnFatal: fatal, Logger: n.log,
 		Accept: n.security.acceptPeers(), Dial: n.security.dialer(false), Probe: n.prober.Probe, Backups: n.backupStatus,
-		Warnings: n.warnings, Notices: n.reloadNotices, Strained: n.overload.Strained,
+		Warnings: n.warnings, Notices: n.notices, Strained: n.overload.Strained,
 	}
 	if n.security.file != nil {
 		rc.Keys = func() []string { return n.security.file.Ring().Short() }

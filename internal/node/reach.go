@@ -58,6 +58,22 @@ func (p *present) identify(ctx context.Context, server reach.Server) (string, er
 	return "", fmt.Errorf("this node has no %s", server)
 }
 
+// accounts returns the optional accounts of each source in the configuration in force.
+func (p *present) accounts() map[string][]string {
+	all := map[string][]string{}
+	for name, source := range p.Load().servers.cfg.Sources {
+		all[name] = nil
+		for account, dsn := range map[string]string{
+			reach.BinlogAccount: source.Binlog.DSN, reach.OutboxAccount: source.Outbox.DSN, reach.WatchAccount: source.Watch.DSN,
+		} {
+			if dsn != "" {
+				all[name] = append(all[name], account)
+			}
+		}
+	}
+	return all
+}
+
 // pingAccounts asks a source through the further accounts that its caches need.
 func (w *work) pingAccounts(ctx context.Context, source string) error {
 	if !w.opened.Load() { // other nodes may ask while this one starts
@@ -82,7 +98,7 @@ func (w *work) pingAccounts(ctx context.Context, source string) error {
 	switch {
 	case outbox != nil && len(ways) > 0:
 		return outbox.Ping(ctx)
-	case ways[mapping.WayTrigger]:
+	case ways[mapping.WayTrigger], len(ways) > 0 && w.prober.LacksAccount(source, reach.OutboxAccount):
 		return fmt.Errorf("this node has no outbox account for source %s", source)
 	}
 	return nil

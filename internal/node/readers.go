@@ -94,6 +94,14 @@ func (r *readers) ReadAsOf(source, way string, m fsm.Mapping) (asOf time.Time, s
 	return r.relays.ReadAsOf(source)
 }
 
+// BinlogDrained is Drained for a cache that follows the binary log.
+func (r *readers) BinlogDrained(source string, mark uint64) bool {
+	return r.forBinlog().Drained(source, mark)
+}
+
+// IsRelayFailing reports whether the rows of a source's outbox table cannot be relayed.
+func (r *readers) IsRelayFailing(source string) bool { return r.relays.IsFailing(source) }
+
 // Captures reports whether the source has a binlog account.
 func (r *readers) Captures(source string) bool { return r.capture.Serves(source) }
 

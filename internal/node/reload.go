@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -48,6 +49,18 @@ func (n *Node) Reload(load func() (config.Config, error)) error {
 	}
 	n.log.Info("reloaded", "changed", strings.Join(changed, ", "))
 	return nil
+}
+
+// notices returns what needs a person, but must not stop a rolling restart, which may be its fix.
+func (n *Node) notices() []string {
+	notices := n.reloadNotices()
+	for _, lacking := range n.prober.LackingAccounts() {
+		notices = append(notices, explain.LackingAccount(lacking.Nodes, lacking.Source, lacking.Account))
+	}
+	if w := n.present.Load(); w.opened.Load() { // other nodes may ask while this one starts
+		notices = append(notices, w.readers.relays.Notices()...)
+	}
+	return notices
 }
 
 // reloadNotices returns a sentence if the last reload has failed, because the sender of a signal gets no response.

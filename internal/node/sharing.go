@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/cache/claim"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/explain"
@@ -26,6 +27,14 @@ func (s sharing) observe(f *health.Facts) {
 	if target := s.targets[m.Target]; target != nil {
 		f.Denied.ScriptExists, f.Denied.NoTouch = target.Denied()
 		f.MayEvict = target.MayEvict()
+	}
+
+	account := reach.OutboxAccount
+	if f.Way.Name == api.WayBinlog {
+		account = reach.BinlogAccount
+	}
+	if s.prober.LacksAccount(m.Source, account) {
+		f.LacksAccount = "the leader's configuration lacks sources." + m.Source + "." + account + ".dsn, which other nodes have"
 	}
 
 	for _, server := range reach.ServersOf(m) {

@@ -50,6 +50,7 @@ type work struct {
 	reconciliations reconciliationsView
 	caches          *health.Task
 	failovers       *failover.Task
+	prober          *reach.Prober
 
 	opened   atomic.Bool  // openTasks has returned
 	requests sync.RWMutex // shared by the requests that use the servers; see present.use
@@ -81,6 +82,7 @@ type wiring struct {
 // openTasks builds everything on the servers. It starts nothing.
 func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger) error {
 	wire := &wiring{work: w, log: log, logger: logger, compiled: &mapping.Cache{}, progress: make(chan struct{}, 1)}
+	w.prober = prober
 	wire.incidents = &incident.Board{Address: w.servers.address}
 
 	// Write changed rows to Redis, unless another cache has claimed the keys.
@@ -110,7 +112,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	}
 
 	// Combine all observations into one status for each cache, start repairs, and tell the operators.
-	wire.openHealth(prober)
+	wire.openHealth()
 	if err := wire.openAlerts(); err != nil {
 		return err
 	}
@@ -187,6 +189,7 @@ func (w *wiring) openReconciler() (err error) {
 		Log:             w.log,
 		Acknowledged:    w.delivery,
 		Relays:          w.readers,
+		BinlogRelays:    w.readers.forBinlog(),
 		Mappings:        w.compiled,
 		Tables:          w.tableChecks.Look,
 		Logger:          w.logger,
@@ -236,7 +239,7 @@ func (w *wiring) openFailover() (err error) {
 	return nil
 }
 
-func (w *wiring) openHealth(prober *reach.Prober) {
+func (w *wiring) openHealth() {
 	w.targetChecks = catalog.NewTargetChecks(w.servers.catalogServers(), w.log, w.logger)
 
 	w.caches = health.New(health.Parts{
@@ -253,7 +256,7 @@ func (w *wiring) openHealth(prober *reach.Prober) {
 		FenceFault: w.readers.relays.FenceFault,
 		PrefixNote: w.queryCaches.Note,
 		Logger:     w.logger,
-		Shared:     sharing{w.claims, prober, w.servers.targets, w.servers.cfg.File}.observe,
+		Shared:     sharing{w.claims, w.prober, w.servers.targets, w.servers.cfg.File}.observe,
 		Horizon:    func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(w.repeats.Report(m, now)) },
 		Delivered:  func(mapping string) uint64 { return w.delivery.Share(mapping).Delivered },
 		Rows:       func(m fsm.Mapping) health.Rows { return w.rowsOf(m, w.delivery.Share(m.Name)) },
@@ -261,6 +264,8 @@ func (w *wiring) openHealth(prober *reach.Prober) {
 		Offers:     w.freshness,
 		Publishes:  func() bool { return w.log.LevelInUse() >= feature.Level6 },
 		Blocked:    func(mapping string) string { return w.delivery.Share(mapping).Blocked },
+
+		OutboxIncident: w.incidents.OfOutbox,
 	})
 
 	// The two tasks need each other, so openReconciler could not set this.

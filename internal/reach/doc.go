@@ -23,6 +23,7 @@
 // other nodes try too. The leadership moves if, three times in a row, another node reaches every server that the leader
 // reaches, and at least one more. So it stays when a server is down for everybody, or when a move would stop one cache for
 // the sake of another.
+// A leader that lacks an account which its caches need, and which other nodes have, counts as not reaching that source.
 //
 // A disk counts as slow when at least two appends to the log have each taken 100 ms, and 3 s together, without three quick
 // ones in a row between them. On a node that is short of processor time, they must take a second each. The leadership then

@@ -29,8 +29,11 @@ type Prober struct {
 	Identify func(context.Context, Server) (string, error)
 	// ConfigFile is the path of the node's configuration, for advice. It is set before the first use, and may be empty.
 	ConfigFile string
+	// Accounts returns [Report.Accounts]. It is set before the first use, and may be nil.
+	Accounts func() map[string][]string
 
-	others atomic.Pointer[map[Server][]string] // see OtherServer
+	others  atomic.Pointer[map[Server][]string] // see OtherServer
+	lacking atomic.Pointer[[]LackingAccount]
 
 	node string
 	ping func(context.Context, Server) error
@@ -61,6 +64,9 @@ func (p *Prober) Probe(ctx context.Context, q Question) Report {
 	defer cancel()
 
 	report := Report{Ports: map[string]bool{}, Identities: map[string]string{}, Resting: p.resting(), ConfigFile: p.ConfigFile}
+	if p.Accounts != nil {
+		report.Accounts = p.Accounts()
+	}
 	var (
 		probes sync.WaitGroup
 		mu     sync.Mutex

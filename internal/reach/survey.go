@@ -37,6 +37,8 @@ type Report struct {
 	Resting    bool              `json:"resting,omitempty"`    // it has handed over recently, or it is stopping
 	Append     time.Duration     `json:"append,omitempty"`     // how long an append to its log takes; 0 if that is unknown
 	ConfigFile string            `json:"config_file,omitempty"`
+
+	Accounts map[string][]string `json:"accounts,omitempty"` // the optional accounts of each source in its configuration
 }
 
 // Survey has the reports of the nodes that have answered one question.

@@ -79,13 +79,16 @@ func (t *Task) watchPort(ctx context.Context) {
 		return time.Since(crowdedAt) < crowdLasts
 	}
 
+	defer t.Prober.lacking.Store(nil)
 	for pause.For(ctx, portEvery) == nil {
 		ports := t.Cluster.Ports()
 		if len(ports) < 2 {
+			t.Prober.lacking.Store(nil)
 			continue
 		}
 
 		survey := t.Cluster.Survey(ctx, Question{Ports: map[string]string{self: ports[self]}, Within: t.PortWithin})
+		t.Prober.lacking.Store(new(survey.LackingAccounts()))
 		if crowded() || !survey.CutOff(self) {
 			continue
 		}

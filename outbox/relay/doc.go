@@ -26,12 +26,15 @@
 //	R5 Rows that cannot become events are moved to quiesce_refused with the reason, and do not delay others.
 //	   (TestRelay_RowsThatCannotBeAcceptedAreSetAside) If a row cannot name its key because the table has changed,
 //	   the whole mapping is reconciled. (TestRelay_RowThatCanNameNoKeyHasItsMappingReconciled)
+//	   A row with an unknown name gives a gap to the caches that it probably means (misnamed.go).
 //	R6 A verdict on a fence is given only when the transaction cannot commit any more, or has committed. If the
 //	   transaction still holds its fence, it is checked again later. If it has not inserted the fence yet, that
 //	   INSERT will fail. (TestProbe_OpenTransactionIsAskedAgainUntilItCommits,
 //	   TestProbe_RollbackWithoutSubmitTakesTheFence)
 //	R7 [Task.Drained] returns true only if a reading that began after the mark reached the end of the table, and all
 //	   its rows are in the log. (TestDrained_SaysYesOnlyAfterWhatWasVisibleIsInTheLog)
+//	R8 A reading that finds no table counts only after the caches that use the table have a gap. They are repaired when
+//	   it returns (missing.go).
 //
 // # Ownership
 //

@@ -33,6 +33,7 @@ type mover struct {
 	logTook   time.Duration // of the last step, for its log entry
 	valve     overflow.Valve
 	tableless bool // the last reading found no table
+	table     tableMemory
 }
 
 func newMover(t *Task, name string) *mover {
@@ -76,7 +77,8 @@ func (m *mover) step(ctx context.Context) time.Duration {
 	began := time.Now()
 	m.logTook = 0
 	read, whole, err := m.move(ctx)
-	m.noteIncident(err)
+	isUnused := m.tableless && m.task.missesUnusedTable(m.name, err)
+	m.noteIncident(err, isUnused)
 	switch {
 	case ctx.Err() != nil:
 		return aLongTime
@@ -86,7 +88,7 @@ func (m *mover) step(ctx context.Context) time.Duration {
 		m.limit = max(m.limit/2, 1) // there may be room for fewer rows
 		m.state.update(func(s *Status) { s.State, s.Detail = StateFull, "" })
 		return m.task.config.FullWait
-	case m.task.missesUnusedTable(m.name, err):
+	case isUnused:
 		m.fails.recover()
 		m.state.update(func(s *Status) { s.State, s.Detail = StateRunning, "there is no outbox table, and no cache needs one" })
 		return min(m.task.config.RetryMax, time.Second)
@@ -106,15 +108,15 @@ func (m *mover) step(ctx context.Context) time.Duration {
 	return m.pace(read, whole, time.Since(began))
 }
 
-// errOutboxLocked is an incident, unlike the lock on a cached table, because barriers of every cache of the source wait for the relay.
+// errOutboxLocked is an incident, unlike the lock on a cached table, because the barriers of several caches wait for the relay.
 var errOutboxLocked = &incident.Diagnosis{
 	Cause: "another MySQL session holds a lock on the table quiesce_outbox, as LOCK TABLES does; end that session, or let it unlock its tables",
 }
 
 // noteIncident reports the result of a step. A failure that is not the server's counts as a success.
-func (m *mover) noteIncident(err error) {
-	for _, other := range []error{errFull, errNotLogged, errMapper, mysql.ErrNoTables} {
-		if errors.Is(err, other) {
+func (m *mover) noteIncident(err error, isUnused bool) {
+	for _, other := range []error{errFull, errNotLogged, errMapper} {
+		if isUnused || errors.Is(err, other) {
 			err = nil
 		}
 	}
@@ -150,10 +152,16 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 	began := time.Now()
 	reading := m.state.begun.Add(1) // before the statement begins, so that a mark that was taken before is followed by a later reading
 	batch, err := m.source.Read(ctx, limit)
-	if m.tableless = errors.Is(err, mysql.ErrNoTables); m.tableless {
-		m.state.absent.Store(reading)
+	m.tableless = errors.Is(err, mysql.ErrNoTables)
+	if err != nil && !m.tableless {
+		return 0, false, err
 	}
-	if err != nil {
+	if err := m.noteTable(ctx, m.tableless); err != nil { // before a barrier can pass with this reading
+		return 0, false, err
+	}
+	m.state.noteFault(&m.state.missing, err)
+	if m.tableless {
+		m.state.absent.Store(reading)
 		return 0, false, err
 	}
 	m.state.update(func(s *Status) { s.Oldest = batch.Oldest })
@@ -224,7 +232,8 @@ func (m *mover) forget(ctx context.Context) error {
 	if len(m.logged) == 0 {
 		return nil
 	}
-	if err := m.source.Delete(ctx, m.logged); err != nil {
+	// After a drop, the ids belong to other rows, and the next reading must notice that the table is missing.
+	if err := m.source.Delete(ctx, m.logged); err != nil && !errors.Is(err, mysql.ErrNoTables) {
 		return err
 	}
 	m.logged = nil

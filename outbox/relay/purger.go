@@ -46,6 +46,8 @@ func (p *purger) purge(ctx context.Context) {
 	rule := mysql.FencePurge{CommittedAfter: p.task.config.CommittedAfter, ProbedAfter: p.task.config.TransactionMax,
 		Keep: func(fence string) int { return p.use(cluster, fence) }}
 	purged, err := p.source.PurgeFences(ctx, rule)
+	state := p.task.states[p.name]
+	state.noteFault(&state.unpurged, err)
 	switch {
 	case ctx.Err() != nil, p.task.missesUnusedTable(p.name, err):
 		return

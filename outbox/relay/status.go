@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -48,6 +49,10 @@ type sourceState struct {
 	drainedAt time.Time
 	readAsOf  time.Time // when the reading began that was drained then
 	probeErr  error     // of a probe in the last round; nil if none has failed
+
+	// For [Task.Notices].
+	unknown           unknownName
+	missing, unpurged *mysql.TableError
 }
 
 func newSourceState(name string) *sourceState {
@@ -65,6 +70,7 @@ func (p *sourceState) begin() {
 	p.update(func(s *Status) {
 		p.before, p.drainedAt = *s, time.Time{}
 		p.probeErr = nil
+		p.missing, p.unpurged = nil, nil
 		*s = Status{Source: p.name, Running: true, State: StateRunning, RelayedTotal: s.RelayedTotal, RefusedTotal: s.RefusedTotal}
 	})
 }
@@ -127,8 +133,8 @@ func (t *Task) FenceFault(source string) (why, next string) {
 		return "", ""
 	}
 
-	if unusable, ok := errors.AsType[*mysql.FenceTableError](state.probeErr); ok {
-		return unusable.Problem, unusable.Command
+	if unusable, ok := errors.AsType[*mysql.TableError](state.probeErr); ok {
+		return unusable.Problem + " (" + incident.Quote(unusable) + ")", unusable.Command
 	}
 	return "the table quiesce_fence cannot be checked (" + state.probeErr.Error() + ")", ""
 }

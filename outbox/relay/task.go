@@ -130,6 +130,12 @@ func (t *Task) Absent(source string, mark uint64) bool {
 	return ok && p.absent.Load() > mark
 }
 
+// IsFailing reports whether the last attempt to relay the rows of a source has failed.
+func (t *Task) IsFailing(source string) bool {
+	p, ok := t.states[source]
+	return ok && p.show().State == StateFailing
+}
+
 // propose logs one command in an entry. A refusal is a result, not an error.
 func (t *Task) propose(ctx context.Context, command fsm.Command) (fsm.Result, error) {
 	results, err := leader.Propose(ctx, t.Log, t.config.ProposeTimeout, command)

@@ -11,6 +11,7 @@ import (
 const (
 	causeOtherKeyColumns = "its table or its key columns have changed, so pending changes may be lost"
 	causeOtherWay        = "it no longer follows the binary log, so the changes that had not been read are lost"
+	causeUnreadOutbox    = "it has changed to the binary log while the outbox table could not be read"
 )
 
 // CauseWrongTriggers is why a cache needs a repair when its triggers work again.
@@ -42,11 +43,17 @@ func (m Mappings) backlogOf(present fsm.Mapping, planned *mapping.Mapping) (b fs
 		b.Need = causeOtherKeyColumns
 	} else if was.Way == mapping.WayBinlog && is.Way != mapping.WayBinlog {
 		b.Need = causeOtherWay
+	} else if was.Way != mapping.WayBinlog && is.Way == mapping.WayBinlog && m.isRelayFailing(was.Source) {
+		b.Need = causeUnreadOutbox // its barriers no longer wait for the rows that are stuck there
 	}
 	if was.Target == is.Target {
 		m.log.View(func(s *fsm.State) { b.Miss = health.InheritedMiss(s, present) })
 	}
 	return b
+}
+
+func (m Mappings) isRelayFailing(source string) bool {
+	return m.tables != nil && m.tables.Capture != nil && m.tables.Capture.IsRelayFailing(source)
 }
 
 // followsMore reports whether a specification has a template or a joined table that another one lacks.

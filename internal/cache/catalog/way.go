@@ -22,6 +22,7 @@ type Capture interface {
 	CheckCapture(ctx context.Context, spec mapping.Spec) []mysql.Finding
 	CaptureFault(m fsm.Mapping) (fault, next string)                   // may be called within Log.View
 	CaptureFilter(ctx context.Context, source string) (setting string) // by which the server leaves databases out of its log
+	IsRelayFailing(source string) bool
 }
 
 // sighting is what this leader knows of one mapping.

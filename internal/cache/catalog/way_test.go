@@ -46,6 +46,7 @@ type filtering struct {
 
 func (filtering) CaptureFault(fsm.Mapping) (fault, next string)  { return "", "" }
 func (f filtering) CaptureFilter(context.Context, string) string { return f.setting }
+func (filtering) IsRelayFailing(string) bool                     { return false }
 
 func TestCheck_AFilterOfTheBinaryLogIsADoubtWithoutAnOutboxAccount(t *testing.T) {
 	t.Parallel()

@@ -108,9 +108,7 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 	f.State.AllPrepared(0, func(p fsm.Prepared) bool {
 		earlier := p.ID <= b.prepared
 		if earlier && f.hasEventsIn(p) {
-			found = behind(api.CacheTransactionOpen, "a transaction with prepared events has not ended yet", "")
-			found.brief = f.since(p.CreatedAt) < stuckAfter
-			found = cmp.Or(f.unresolvable(), found)
+			found = cmp.Or(f.unresolvable(), f.unended(p))
 		}
 		return earlier && found == nil
 	})

@@ -64,8 +64,9 @@ type finding struct {
 	state, reason string // codes of package api
 	why, next     string // for people
 
-	pause *api.OutboxPause // with the reason paused
-	row   string           // see api.Cache.UncachedRow
+	pause    *api.OutboxPause // with the reason paused
+	incident *api.Incident    // only for the caller of a quick barrier
+	row      string           // see api.Cache.UncachedRow
 
 	onlyLater bool // it concerns only changes after the last barrier that passed
 	routine   bool // nothing is known to be wrong; the leader only has not looked yet

@@ -32,6 +32,7 @@ type Facts struct {
 	Spots          spot.Report
 	Claim          Claim
 	OtherServers   string // which nodes mean another source or target by the same name, if any do
+	LacksAccount   string // which account of its way the leader lacks although other nodes have it, if any
 	Denied         Denied
 	ConfigFile     string      // the path of this node's configuration, if it has one
 	MayEvict       bool        // changes add keys to the target even if it is full
@@ -43,6 +44,7 @@ type Facts struct {
 	Found          *spot.Found // only while a spot check reports new differences
 
 	SourceIncident, TargetIncident *api.Incident // nil while the server works
+	OutboxIncident                 *api.Incident // nil while the outbox tables work, or if the cache does not use them
 
 	// MayRepair replaces the rule on Horizon. It is for failover.Parts.MayRepair, and otherwise nil.
 	MayRepair func(fsm.Mapping, fsm.Need) (begin, early bool)

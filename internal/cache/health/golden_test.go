@@ -510,6 +510,7 @@ var stories = []struct {
 	{"it has reached most", func(s *story) { s.shards([]string{"orders_1", "orders_2"}) }},
 	{"another cache begins to use the keys", func(s *story) { s.meet(Claim{}) }},
 	{"that cache has stopped", func(s *story) { s.meet(Claim{RivalStopped: true}) }},
+	{"the leader lacks an account", func(s *story) { s.shared = func(f *Facts) { f.LacksAccount = "the leader lacks an account" } }},
 	{"a node means another Redis", func(s *story) { s.shared = func(f *Facts) { f.OtherServers = "n3 leads to another server" } }},
 	{"the Redis account has the rights of an earlier release", func(s *story) {
 		s.put(adopted)

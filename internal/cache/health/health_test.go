@@ -63,14 +63,15 @@ func (r relays) Hurry(string, string) {
 
 func (r relays) ReadAsOf(string, string, fsm.Mapping) (time.Time, bool) { return r.readAsOf, r.stuck }
 
-func (relays) Mark(string) uint64              { return 0 }
-func (r relays) Drained(string, uint64) bool   { return !r.unread }
-func (relays) Nudge(string) bool               { return true }
-func (*world) Nudge(fsm.ServerKind, string)    {}
-func (*world) Room(string) Room                { return Room{} }
-func (*world) Follows(fsm.Mapping) bool        { return true }
-func (w *world) Way(fsm.Mapping) Way           { return w.way }
-func (w *world) Check(context.Context, string) { w.way.Checked = time.Now() }
+func (relays) Mark(string) uint64                  { return 0 }
+func (r relays) Drained(string, uint64) bool       { return !r.unread }
+func (r relays) BinlogDrained(string, uint64) bool { return !r.unread }
+func (relays) Nudge(string) bool                   { return true }
+func (*world) Nudge(fsm.ServerKind, string)        {}
+func (*world) Room(string) Room                    { return Room{} }
+func (*world) Follows(fsm.Mapping) bool            { return true }
+func (w *world) Way(fsm.Mapping) Way               { return w.way }
+func (w *world) Check(context.Context, string)     { w.way.Checked = time.Now() }
 
 func (w *world) DeliveredSince(_ fsm.RowRef, since time.Time) bool { return w.delivered.After(since) }
 

@@ -25,6 +25,22 @@ func (t *Task) observeIncidents(f *Facts) {
 	for _, source := range m.AllSources() {
 		f.SourceIncident = cmp.Or(f.SourceIncident, t.Incident(fsm.ServerSource, source, busy))
 	}
+	if t.OutboxIncident != nil && f.Way.Name != api.WayBinlog {
+		f.OutboxIncident = t.OutboxIncident(m.Source)
+		f.SourceIncident = cmp.Or(f.SourceIncident, f.OutboxIncident)
+	}
+}
+
+// withIncident names the failing server in what has ended a quick barrier.
+func (t *Task) withIncident(f *Facts, found *finding) *finding {
+	t.observeIncidents(f)
+	status := api.Cache{Reason: found.reason, Why: found.why}
+	f.blameIncident(&status)
+
+	blamed := *found
+	blamed.why = status.Why
+	blamed.incident = status.Incident
+	return &blamed
 }
 
 // withBlockers adds to the status of a cache that is held up which sessions keep its table locked.
@@ -61,25 +77,30 @@ func (f *Facts) blameIncident(status *api.Cache) {
 	case api.CacheNeedsRepair, api.CacheOutboxFull:
 		cause = cmp.Or(f.TargetIncident, f.SourceIncident)
 		keepsSymptom = true // the repair is still needed after the incident
+	case api.CacheChangesMissed:
+		if f.OutboxIncident != nil { // a repair would not last
+			cause = f.SourceIncident
+		}
+		keepsSymptom = true
 	}
 	if cause == nil {
 		return
 	}
 
 	// A status has one incident, but an operator who has fixed one server should not be surprised by the other.
-	incident := *cause
+	blamed := *cause
 	for _, other := range []*api.Incident{f.SourceIncident, f.TargetIncident} {
 		if other != nil && other != cause {
-			incident.Cause += fmt.Sprintf("; %s %s is failing too", other.Kind, other.Server)
+			blamed.Cause += fmt.Sprintf("; %s %s is failing too", other.Kind, other.Server)
 		}
 	}
 
-	why := explain.IncidentCause(incident)
+	why := explain.IncidentCause(blamed)
 	if keepsSymptom && status.Why != "" {
 		why = status.Why + "; " + why
 	}
 
-	status.Incident = &incident
+	status.Incident = &blamed
 	status.Incident.Next = cmp.Or(cause.Next, f.checkCommand())
 	status.Why, status.Next = why, status.Incident.Next
 	status.Routine = false

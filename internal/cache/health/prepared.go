@@ -7,6 +7,22 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 )
 
+// unended returns the finding for prepared events whose transaction has not ended.
+func (f *Facts) unended(p fsm.Prepared) *finding {
+	why := "the transaction of the prepared event " + fsm.PreparedID(p.ID) + " has not ended yet"
+	if f.since(p.CreatedAt) < stuckAfter {
+		found := behind(api.CacheTransactionOpen, why, "")
+		found.brief = true
+		return found
+	}
+
+	why += ". If it hangs, quiesce transaction ls lists it once it is long, and quiesce transaction kill ID --reason TEXT ends it"
+	if p.Probes == 0 {
+		why += ". The leader checks its fence when its TTL has passed, which quiesce outbox prepared shows"
+	}
+	return behind(api.CacheTransactionOpen, why, "quiesce transaction ls")
+}
+
 // unresolvable returns why the leader cannot resolve the cache's abandoned prepared events, or nil.
 func (f *Facts) unresolvable() (found *finding) {
 	if f.FenceFault.Why == "" {

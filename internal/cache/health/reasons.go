@@ -41,6 +41,8 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return unknown(api.CacheKeysClaimed, f.Claim.Rival+" also uses its keys, and will stop when it has noticed that", "")
 	case m.Changed != "":
 		return f.tableChanged()
+	case f.LacksAccount != "":
+		return unknown(api.CacheServersDiffer, f.LacksAccount, "quiesce why cluster")
 	case f.Way.Fault != "":
 		return unknown(api.CacheWayBroken, f.Way.Fault, f.Way.Next)
 	case len(f.shards.unfit) > 0:
@@ -250,7 +252,12 @@ func (f *Facts) late() *finding {
 	if f.Now.Sub(f.progress.delivered) <= inStepWithin {
 		return nil
 	}
-	return cmp.Or(f.progress.waitsOn, behind(api.CacheCatchingUp, "it is catching up", ""))
+
+	// Each barrier waits for the next regular response of its servers, which says nothing against them.
+	if waitsOn := f.progress.waitsOn; waitsOn != nil && (!waitsOn.routine || !waitsOn.brief) {
+		return waitsOn
+	}
+	return behind(api.CacheCatchingUp, "it is catching up", "")
 }
 
 // notCurrent returns that no barrier has passed since wrong keys were repaired.

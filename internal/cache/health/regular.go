@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -20,7 +21,10 @@ func (regularProbe) answersNeededFrom(moment, _ time.Time) time.Time { return mo
 
 func (p regularProbe) renew(_ *Facts, of *mark) { of.number = p.task.Relays.Mark(of.source) }
 
-func (p regularProbe) hasRead(_ *Facts, of *mark) (read, stuck bool) {
+func (p regularProbe) hasRead(f *Facts, of *mark) (read, stuck bool) {
+	if f.Way.Name == api.WayBinlog {
+		return p.task.Relays.BinlogDrained(of.source, of.number), false
+	}
 	return p.task.Relays.Drained(of.source, of.number), false
 }
 

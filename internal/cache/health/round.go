@@ -89,7 +89,7 @@ func (c *caller) result() api.BarrierResult {
 		switch {
 		case found == nil:
 		case result.Current:
-			result = api.BarrierResult{Cache: name, Reason: found.reason, Why: found.why, Behind: &[]string{name}}
+			result = api.BarrierResult{Cache: name, Reason: found.reason, Why: found.why, Incident: found.incident, Behind: &[]string{name}}
 		default:
 			*result.Behind = append(*result.Behind, name)
 		}
@@ -240,6 +240,9 @@ func (r *rounds) move(v view, name string, open []*quickBarrier, mayNudge bool) 
 			*b = *r.newQuickBarrier(m, b.moment)
 		}
 		r.advanceQuick(f, b)
+		if b.ended && b.waitsOn != nil {
+			b.waitsOn = r.withIncident(f, b.waitsOn)
+		}
 		if !b.ended && b.waitsOn.reason == api.CacheChangesUnread {
 			unread = b.waitsOn
 		}

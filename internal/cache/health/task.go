@@ -37,6 +37,7 @@ type Parts struct {
 	Relays interface {
 		Mark(source string) uint64
 		Drained(source string, mark uint64) bool
+		BinlogDrained(source string, mark uint64) bool // does not wait for a broken outbox
 		Nudge(source string) bool
 		Hurry(source, way string)
 		ReadAsOf(source, way string, m fsm.Mapping) (asOf time.Time, stuck bool)
@@ -59,8 +60,9 @@ type Parts struct {
 	Progress <-chan struct{}
 	// Blocked returns why the events of a mapping are not delivered, as a code of package outbox, or "".
 	Blocked func(mapping string) string
-	// Incident is implemented by incident.Board. It may be nil.
-	Incident func(kind fsm.ServerKind, server, cache string) *api.Incident
+	// Incident and OutboxIncident are implemented by incident.Board. They may be nil.
+	Incident       func(kind fsm.ServerKind, server, cache string) *api.Incident
+	OutboxIncident func(source string) *api.Incident
 	// Delivered returns how many rows of a mapping were delivered so far. It may be nil.
 	Delivered func(mapping string) uint64
 	// Blockers names the sessions that keep the table of a cache locked, or returns "". It may be nil.
@@ -80,7 +82,7 @@ type Parts struct {
 	HeldBack func(reconciliation uint64) string
 	// Horizon returns that of a mapping's source at a cluster time. It may be nil.
 	Horizon func(m fsm.Mapping, now uint64) Horizon
-	// Shared adds what is known about the others that use the servers: Claim, OtherServers and Denied. It may be nil.
+	// Shared adds what is known about the others that use the servers: Claim, OtherServers, LacksAccount and Denied. It may be nil.
 	Shared func(f *Facts)
 	// PrefixNote returns why the keys with some prefixes of a target are removed slowly or not at all, or "". It may be nil.
 	PrefixNote func(target string, prefixes []string) string

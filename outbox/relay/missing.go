@@ -1,0 +1,72 @@
+package relay
+
+import (
+	"context"
+	"slices"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// A dropped outbox table takes its unread rows with it, and no change can be reported until it is back. So its caches get a gap when
+// it disappears, which keeps their barriers false, and one repair when it returns.
+
+// A later leader recognizes the gap and the need by these texts, so they are part of the stored format and must never change.
+const (
+	codeTableMissing  = "changes may have been lost with the outbox table"
+	codeTableReturned = "the outbox table was missing for a time"
+)
+
+// tableMemory is what a mover has logged about the existence of its table.
+type tableMemory struct {
+	isKnown, isMissing bool
+	gapped             []string // the caches that it has given a gap; a repair may end that before the table is back
+}
+
+// noteTable logs the consequences if the table has disappeared or returned. The first reading of a term counts as either, because the
+// former leader may have seen the opposite.
+func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
+	if m.table.isKnown && m.table.isMissing == isMissing {
+		return nil
+	}
+
+	next := tableMemory{isKnown: true, isMissing: isMissing}
+	var marks []fsm.ObserveTable
+	m.task.Log.View(func(s *fsm.State) {
+		for _, record := range usersOfTable(s, m.name) {
+			need, _ := s.NeedOf(record.Name)
+			awaitsReturn := hasTableGap(record) && need.Cause != codeTableReturned
+			awaitsTriggers := mapping.SpecOf(record.Spec).Way == mapping.WayTrigger && record.Origin == "" // they come with the table
+
+			switch {
+			case isMissing && !awaitsTriggers:
+				next.gapped = append(next.gapped, record.Name)
+				marks = append(marks, observe.GapWithDeletions(record.Name, codeTableMissing))
+			case !isMissing && (awaitsReturn || slices.Contains(m.table.gapped, record.Name)):
+				marks = append(marks, observe.RepairNeeded(record.Name, codeTableReturned))
+			}
+		}
+	})
+
+	if err := m.need(ctx, sorted{}, marks); err != nil {
+		return err
+	}
+	m.table = next
+	return nil
+}
+
+// usersOfTable returns the caches of a source that do not follow the binary log.
+func usersOfTable(s *fsm.State, source string) (users []fsm.Mapping) {
+	s.Mappings("", func(record fsm.Mapping) bool {
+		if record.Source == source && !record.IsBeingRemoved() && mapping.SpecOf(record.Spec).Way != mapping.WayBinlog {
+			users = append(users, record)
+		}
+		return true
+	})
+	return users
+}
+
+func hasTableGap(record fsm.Mapping) bool {
+	return record.Miss != nil && record.Miss.Cause == codeTableMissing
+}
