@@ -138,7 +138,6 @@ func TestOutboxIncident_IsReportedAndItsStepEndsIt(t *testing.T) {
 
 func (c outboxIncident) play(s *scene) string {
 	s.beginWithOutbox(max(c.nodes, 1))
-	application := s.newClient()
 	byHand := c.cause(s)
 
 	var says []string
@@ -153,7 +152,12 @@ func (c outboxIncident) play(s *scene) string {
 	for cache, isCurrent := range map[string]bool{s.table: c.staysCurrent, "adopted": c.staysCurrent || c.onlyThis, "logged": true} {
 		if isCurrent {
 			s.quiesce("cache wait "+cache, 0)
-		} else if application.Barrier(s.t.Context(), cache) == nil || s.run(s.t, "quiesce --timeout 3s cache wait "+cache).Code == 0 {
+			continue
+		}
+
+		var barrier api.BarrierResult
+		s.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/barrier", Body: api.Barrier{Caches: []string{cache}, WaitMs: 1000}}, &barrier)
+		if barrier.Current || s.run(s.t, "quiesce --timeout 3s cache wait "+cache).Code == 0 {
 			s.t.Errorf("the cache %s is called current", cache)
 		}
 	}
@@ -184,11 +188,11 @@ func (s *scene) beginWithOutbox(nodes int) {
 	s.exec("CREATE TABLE @_rows ("+columns+")", "INSERT INTO @_rows VALUES (1, 10, 'first', 1), (2, 10, 'first', 1)",
 		"CREATE TABLE @_items (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES @_rows (id))",
 		"CREATE TABLE people (id INT PRIMARY KEY)", "INSERT INTO people VALUES (1)")
-	s.redis.Do("SET", "person:1", "opaque")
+	s.redis.Do("SET", "person:1", "opaque", "EX", 3600)
 
 	s.addQuietCaches("logged")
 	s.quiesce("cache add @ --table @_rows --embed @_items --key '@:{id}' --way outbox --no-schedule", 0)
-	s.quiesce("cache add adopted --table people --adopt 'person:{id}' --way outbox --no-schedule --yes", 0)
+	s.quiesce("cache adopt people --name adopted --key 'person:{id}' --way outbox --no-schedule", 0)
 	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 }
 
@@ -313,7 +317,7 @@ func keyFormsOfTheManual(s *scene) string {
 		s.exec(fmt.Sprintf("CREATE TABLE %s (id %s PRIMARY KEY, email VARCHAR(50) NOT NULL UNIQUE)", name, c.idType),
 			fmt.Sprintf("INSERT INTO %s VALUES (%s, 'Ada@example.com')", name, c.id))
 		s.quiesce(fmt.Sprintf("cache add %s --key '%[1]s:%s' --way outbox --no-schedule", name, c.template), 0, "1 of 1")
-		services.ExecAll(s.t, services.Open(s.t, s.pair.MySQLAdminDSN), "BEGIN",
+		services.ExecAll(s.t, services.Open(s.t, s.pair.MySQLAdminDSN), "USE "+database, "BEGIN",
 			fmt.Sprintf("INSERT INTO quiesce_outbox (mapping, %s) SELECT '%s', %s FROM %[2]s", c.column, name, c.expression),
 			"DELETE FROM "+name, "COMMIT")
 		s.quiesce("cache wait "+name, 0)
