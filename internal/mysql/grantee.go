@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"errors"
 	"net"
 	"regexp"
 	"slices"
@@ -47,16 +48,19 @@ type Grantee struct {
 
 	// usesUnseenGrant means that the account can use its database, although none of its grants says so.
 	usesUnseenGrant bool
+	// isUnread means that its grants are unknown. It gets none on a whole database then.
+	isUnread bool
 }
 
 // grantSettings has the settings of a server that decide which databases a grant matches.
-type grantSettings struct{ partialRevokes, ignoresCase bool }
+type grantSettings struct{ partialRevokes, ignoresCase, resolvesNames bool }
 
 func (s *Source) grantSettings(ctx context.Context) (settings grantSettings, err error) {
 	values := map[string]string{}
-	err = s.each(ctx, "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('partial_revokes', 'lower_case_table_names')", nil,
+	err = s.each(ctx, "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('partial_revokes', 'lower_case_table_names', 'skip_name_resolve')", nil,
 		func(cell map[string]string) { values[cell["variable_name"]] = cell["value"] })
-	return grantSettings{partialRevokes: values["partial_revokes"] == "ON", ignoresCase: values["lower_case_table_names"] != "0"}, err
+	return grantSettings{partialRevokes: values["partial_revokes"] == "ON", ignoresCase: values["lower_case_table_names"] != "0",
+		resolvesNames: values["skip_name_resolve"] == "OFF"}, err
 }
 
 func (s grantSettings) isSameName(a, b string) bool { return s.spelled(a) == s.spelled(b) }
@@ -87,13 +91,17 @@ func (g Grantee) Name() string { return g.name }
 // UsesUnseenGrant reports whether the account relies on a grant for another host, which only an administrator can read.
 func (g Grantee) UsesUnseenGrant() bool { return g.usesUnseenGrant }
 
+// IsUnread reports whether the session could not read the account's grants.
+func (g Grantee) IsUnread() bool { return g.isUnread }
+
 // Self returns the account of the session, as far as it can see its own grants.
 func (a *Account) Self(ctx context.Context) (Grantee, error) {
 	self, err := a.account(ctx, "", false)
 	return self.Grantee, err
 }
 
-// Grantees returns all accounts of a user by their hosts. The session must be allowed to read the database mysql.
+// Grantees returns all accounts of a user by their hosts. The session must be allowed to read mysql.user, and should be allowed
+// to read that whole database.
 func (a *Account) Grantees(ctx context.Context, user string) (map[string]Grantee, error) {
 	var hosts []string
 	err := a.each(ctx, "SELECT Host AS host FROM mysql.user WHERE User = ?", []any{user},
@@ -105,6 +113,10 @@ func (a *Account) Grantees(ctx context.Context, user string) (map[string]Grantee
 	all := map[string]Grantee{}
 	for _, host := range hosts {
 		found, err := a.account(ctx, user+"@"+host, false)
+		if errors.Is(err, ErrDenied) {
+			all[host] = Grantee{name: NewGrantee(user, host, false).name, isUnread: true}
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -125,7 +137,7 @@ func (a *Account) Grantees(ctx context.Context, user string) (map[string]Grantee
 
 	for host, borrower := range all {
 		for _, other := range hosts {
-			if other != host && coversHost(other, host) {
+			if other != host && borrower.coversHost(other, host) {
 				borrower.lent = append(borrower.lent, all[other].own...)
 			}
 		}
@@ -135,9 +147,11 @@ func (a *Account) Grantees(ctx context.Context, user string) (map[string]Grantee
 }
 
 // coversHost reports whether the clients of an account's host also match another host. It resolves no name but localhost.
-func coversHost(other, host string) bool {
-	loopback := strings.NewReplacer("localhost", "127.0.0.1")
-	other, host = loopback.Replace(other), loopback.Replace(host)
+func (s grantSettings) coversHost(other, host string) bool {
+	if s.resolvesNames {
+		loopback := strings.NewReplacer("localhost", "127.0.0.1")
+		other, host = loopback.Replace(other), loopback.Replace(host)
+	}
 
 	address, mask, _ := strings.Cut(other, "/")
 	if dotted := net.ParseIP(mask).To4(); dotted != nil {
@@ -172,6 +186,10 @@ func Grant(accounts []Grantee, scope Scope, privileges ...string) (statements []
 type grantClauses struct{ privileges, on, with string }
 
 func (g Grantee) clausesFor(scope Scope, privileges []string) (all []grantClauses) {
+	if g.isUnread && scope.Table == "" {
+		return nil
+	}
+
 	own := bestOf(g.matching(g.own, scope))
 	on := g.spelling(scope)
 

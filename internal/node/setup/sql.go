@@ -44,7 +44,7 @@ func (s *Servers) Statements(a Account, capture Capture) []string {
 	var accounts []mysql.Grantee
 	for _, host := range s.hosts {
 		grantee, exists := s.existing[host]
-		if !exists {
+		if !exists || grantee.IsUnread() {
 			grantee = mysql.NewGrantee(a.User, host, s.partialRevokes)
 		}
 		accounts = append(accounts, grantee)
@@ -116,6 +116,8 @@ func (s *Servers) existingAccounts(ctx context.Context, own address.MySQL) ([]my
 
 	const askAdministrator = "name an administrator who may read the database mysql with --mysql"
 	switch {
+	case slices.ContainsFunc(accounts, mysql.Grantee.IsUnread) && loginErr == nil && !current.UsesUnseenGrant():
+		return append(accounts, current), nil // an account can read its own grants
 	case len(accounts) > 0:
 		return accounts, nil
 	case loginErr != nil:
