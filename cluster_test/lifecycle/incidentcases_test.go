@@ -216,7 +216,7 @@ func oneServerOfARedisClusterFails(s *scene) string {
 		s.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/barrier", Body: api.Barrier{WaitMs: 1000}}, &result)
 		return result.Why
 	}, failing.Addr)
-	s.run(s.t, "quiesce --timeout 3s cache wait").Want(s.t, 75, failing.Addr)
+	s.run(s.t, "quiesce cache wait --within 3s").Want(s.t, 75, failing.Addr)
 	failing.Start()
 	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 	return reported

@@ -61,6 +61,14 @@ func outboxIncidents() []outboxIncident {
 				s.cluster.AwaitReady()
 			}
 		}},
+		{name: "the table is dropped while the node is stopped", says: []string{"the table quiesce_outbox is missing"}, cause: func(s *scene) func() {
+			s.exec("DO SLEEP(6)") // the leader notes every five seconds which caches have the table
+			s.cluster.Nodes[0].Kill()
+			s.exec(changeRow, reportRow, "DELETE FROM people", "DROP TABLE quiesce_outbox")
+			s.cluster.Nodes[0].Start()
+			s.cluster.AwaitReady()
+			return nil
+		}},
 		{name: "the table lacks a column", says: []string{"quiesce_outbox needs the columns", "old_key"}, cause: func(s *scene) func() {
 			s.exec("ALTER TABLE quiesce_outbox DROP old_key", changeRow, reportRow)
 			return func() { s.exec("ALTER TABLE quiesce_outbox ADD old_key TEXT") }
@@ -157,7 +165,7 @@ func (c outboxIncident) play(s *scene) string {
 
 		var barrier api.BarrierResult
 		s.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/barrier", Body: api.Barrier{Caches: []string{cache}, WaitMs: 1000}}, &barrier)
-		if barrier.Current || s.run(s.t, "quiesce --timeout 3s cache wait "+cache).Code == 0 {
+		if barrier.Current || s.run(s.t, "quiesce cache wait --within 3s "+cache).Code == 0 {
 			s.t.Errorf("the cache %s is called current", cache)
 		}
 	}
@@ -298,6 +306,9 @@ func harmlessNames(s *scene) string {
 		s.t.Errorf("the refused rows name %q", refused)
 	}
 	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
+
+	s.exec("CREATE TABLE @s (id INT PRIMARY KEY)", "INSERT INTO quiesce_outbox (mapping, pk) VALUES ('@s', '[1]')")
+	s.expectRightKeys()
 	return healed
 }
 
@@ -328,7 +339,7 @@ func keyFormsOfTheManual(s *scene) string {
 	return healed
 }
 
-// cachePrecedesOutboxTable begins with an installation that needs no outbox table, and adds a cache before a migration creates it.
+// cachePrecedesOutboxTable has a cache for direct events, which needs no outbox table, and keeps its keys when that is created later.
 func cachePrecedesOutboxTable(s *scene) string {
 	s.moveToWorld(newWorld(s.t, api.WayBinlog, 1))
 	s.exec("DROP TABLE quiesce_outbox, quiesce_refused, quiesce_fence", "CREATE TABLE @_rows ("+columns+")")
@@ -336,13 +347,22 @@ func cachePrecedesOutboxTable(s *scene) string {
 	s.awaitText("the relay", s.printing("outbox stats"), "no cache needs one")
 	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 
-	s.quiesce("cache add @ --table @_rows --way outbox", 0)
-	_, advice, _ := strings.Cut(s.awaitText("why", s.printing("why"), "Applications cannot report changes"), "MySQL, run: ")
-	s.quiesce("why --check", exitDifferent)
-
-	s.runAdvice(strings.TrimSuffix(strings.SplitN(advice, "\n", 2)[0], "."))
+	s.exec("INSERT INTO @_rows VALUES (1, 10, 'first', 1)")
+	s.redis.Do("SET", "row:1", "opaque", "EX", 3600)
+	s.quiesce("cache adopt @_rows --name adopted --key 'row:{id}' --way outbox --no-schedule", 0)
+	s.cluster.Nodes[0].Kill()
+	s.cluster.Nodes[0].Start()
+	s.cluster.AwaitReady()
 	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
-	return reported
+
+	s.runAdvice("quiesce source tables --no-accounts | mysql shop")
+	s.exec("INSERT INTO quiesce_outbox (mapping, pk) VALUES ('adopted', '[2]')")
+	s.eventually("the relay to read the table", func() bool { return s.texts("SELECT COUNT(*) FROM quiesce_outbox", 0)[0] == "0" })
+	s.quiesce("cache wait", 0)
+	if s.redis.Do("EXISTS", "row:1") != int64(1) {
+		s.t.Error("the new table has cost the key of an unchanged row")
+	}
+	return healed
 }
 
 // leaveBrokenOutbox switches a cache to the binary log while one of its rows is stuck in the outbox table.
@@ -353,7 +373,7 @@ func leaveBrokenOutbox(s *scene) string {
 	s.exec("DELETE FROM people", "INSERT INTO quiesce_outbox (mapping, pk) VALUES ('adopted', '[1]')")
 
 	s.try("cache add adopted --way binlog --yes")
-	s.run(s.t, "quiesce --timeout 2m cache wait adopted").Want(s.t, 0)
+	s.run(s.t, "quiesce cache wait adopted --within 2m").Want(s.t, 0)
 	if s.redis.Do("EXISTS", "person:1") != int64(0) {
 		s.t.Error("the key of the deleted row is there behind a true barrier")
 	}

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -85,7 +86,10 @@ func (o *OutboxSource) LacksFences(ctx context.Context) bool {
 func (o *OutboxSource) TryWrites(ctx context.Context) (relay, others error) {
 	try := func(use tableUse) error {
 		_, err := o.source.pool.ExecContext(ctx, use.trial)
-		return o.diagnose(ctx, use, err)
+		if fault, isAtFault := errors.AsType[*TableError](o.diagnose(ctx, use, err)); isAtFault {
+			return fault
+		}
+		return nil // a backup may hold a lock for now
 	}
 
 	for _, use := range []tableUse{insertingRefused, probingFences, deletingFences} {
@@ -94,6 +98,13 @@ func (o *OutboxSource) TryWrites(ctx context.Context) (relay, others error) {
 		}
 	}
 	return try(deletingOutbox), others
+}
+
+// HasTable reports whether the account sees a table with a name.
+func (o *OutboxSource) HasTable(ctx context.Context, name string) (found bool) {
+	const query = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ?"
+	_ = o.source.each(ctx, query, []any{name}, func(map[string]string) { found = true }) // after an error, it sees none
+	return found
 }
 
 // diagnose wraps the error of a statement. It returns a [TableError] if the table is at fault.

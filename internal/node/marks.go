@@ -5,7 +5,7 @@ type relayMarks interface {
 	Mark(source string) uint64
 	Drained(source string, mark uint64) bool
 	Absent(source string, mark uint64) bool
-	IsFailing(source string) bool
+	Failed(source string, mark uint64) bool
 }
 
 // captureMarks has the methods of the reader of binary logs. Its marks wrap around.
@@ -37,7 +37,7 @@ func (m jointMarks) Drained(source string, mark uint64) bool {
 
 	// Only a cache that needs the outbox table creates it. If it was dropped, the relay has given those caches a gap.
 	hasNoTable := m.Capture.Serves(source) && m.Relay.Absent(source, relayMark)
-	isIgnored := m.ignoresFailingRelay && m.Relay.IsFailing(source)
+	isIgnored := m.ignoresFailingRelay && m.Relay.Failed(source, relayMark)
 	return (hasNoTable || isIgnored || m.Relay.Drained(source, relayMark)) && m.Capture.Drained(source, uint32(mark))
 }
 

@@ -6,14 +6,13 @@ import (
 )
 
 type fakeRelay struct {
-	begun, drained, absent uint64
-	failing                bool
+	begun, drained, absent, failed uint64
 }
 
 func (r *fakeRelay) Mark(string) uint64                 { return r.begun }
 func (r *fakeRelay) Drained(_ string, mark uint64) bool { return r.drained > mark }
 func (r *fakeRelay) Absent(_ string, mark uint64) bool  { return r.absent > mark }
-func (r *fakeRelay) IsFailing(string) bool              { return r.failing }
+func (r *fakeRelay) Failed(_ string, mark uint64) bool  { return r.failed > mark }
 
 type fakeCapture struct {
 	serves         bool
@@ -57,16 +56,16 @@ func TestMarks_MissingOutboxTableCountsOnlyWithCapture(t *testing.T) {
 
 func TestMarks_OnlyTheBinaryLogsCachesIgnoreAFailingRelay(t *testing.T) {
 	t.Parallel()
-	r, c := &fakeRelay{}, &fakeCapture{serves: true}
+	r, c := &fakeRelay{begun: 1, failed: 1}, &fakeCapture{serves: true}
 	marks := jointMarks{Relay: r, Capture: c}
 	mark := marks.Mark("main")
 
 	c.drained = 1
 	if marks.forBinlog().Drained("main", mark) {
-		t.Error("a cache that follows the binary log does not wait for a relay that works")
+		t.Error("a cache that follows the binary log does not wait for a relay that has failed only before the mark")
 	}
 
-	r.failing = true
+	r.begun, r.failed = 2, 2
 	if outbox, binlog := marks.Drained("main", mark), marks.forBinlog().Drained("main", mark); outbox || !binlog {
 		t.Errorf("with a failing relay, drained is %t for the outbox and %t for the binary log, want false and true", outbox, binlog)
 	}

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,6 +29,11 @@ const (
 	likeName // but for letter case and spaces
 )
 
+// tableFinder is an optional part of a [Source].
+type tableFinder interface {
+	HasTable(ctx context.Context, name string) bool
+}
+
 // unknownName is the last such name that has caused no gap.
 type unknownName struct {
 	name   string
@@ -35,7 +41,7 @@ type unknownName struct {
 }
 
 // noteMisnamed notes what the rows with unknown names mean for the caches.
-func (m *mover) noteMisnamed(out sorted, rows []mysql.OutboxRow, known map[string]fsm.Mapping) {
+func (m *mover) noteMisnamed(ctx context.Context, out sorted, rows []mysql.OutboxRow, known map[string]fsm.Mapping) {
 	judged := map[string]bool{}
 	for _, row := range rows {
 		if _, isKnown := known[row.Mapping]; isKnown || judged[row.Mapping] {
@@ -44,11 +50,17 @@ func (m *mover) noteMisnamed(out sorted, rows []mysql.OutboxRow, known map[strin
 		judged[row.Mapping] = true
 
 		var meant []string
+		var likeness resemblance
 		var isAnyReported, isRemoved bool
 		m.task.Log.View(func(s *fsm.State) {
-			meant, isAnyReported = probablyMeant(s, m.name, row.Mapping)
+			meant, likeness, isAnyReported = probablyMeant(s, m.name, row.Mapping)
 			isRemoved = wasRemoved(s, row.Mapping)
 		})
+
+		// An application may be deployed before the cache of a table is added, and card is then no slip for cart.
+		if tables, can := m.source.(tableFinder); can && likeness == likeMistypedName && len(meant) > 0 && tables.HasTable(ctx, row.Mapping) {
+			meant = nil
+		}
 
 		if isRemoved || len(meant) == 0 {
 			if len(meant) > 0 || (isAnyReported && !isRemoved) {
@@ -68,9 +80,9 @@ func (m *mover) noteMisnamed(out sorted, rows []mysql.OutboxRow, known map[strin
 
 // probablyMeant returns the caches of a source that resemble a name most, and depend on the application's rows. isAnyReported reports
 // whether the source has any cache that does.
-func probablyMeant(s *fsm.State, source, name string) (meant []string, isAnyReported bool) {
+func probablyMeant(s *fsm.State, source, name string) (meant []string, best resemblance, isAnyReported bool) {
 	name = strings.ToLower(strings.TrimSpace(name))
-	best := likeMistypedName
+	best = likeMistypedName
 
 	s.Mappings("", func(record fsm.Mapping) bool {
 		spec := mapping.SpecOf(record.Spec)
@@ -87,7 +99,7 @@ func probablyMeant(s *fsm.State, source, name string) (meant []string, isAnyRepo
 		}
 		return true
 	})
-	return meant, isAnyReported
+	return meant, best, isAnyReported
 }
 
 // resemblanceOf compares a name in lower case with a cache, whose own table is the first.

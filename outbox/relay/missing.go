@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
@@ -11,24 +12,33 @@ import (
 
 // A dropped outbox table takes its unread rows with it, and no change can be reported until it is back. So its caches get a gap when
 // it disappears, which keeps their barriers false, and one repair when it returns.
+//
+// Direct and prepared events need no such table. So a new leader that finds none gives a gap only to the caches whose origin shows that
+// they have had it.
 
 // A later leader recognizes the gap and the need by these texts, so they are part of the stored format and must never change.
 const (
 	codeTableMissing  = "changes may have been lost with the outbox table"
 	codeTableReturned = "the outbox table was missing for a time"
+
+	// originTable is the origin of a cache that has had the table, and has no triggers. Package catalog reads it as that of another server.
+	originTable = "outbox"
 )
+
+const originsNotedEvery = 5 * time.Second
 
 // tableMemory is what a mover has logged about the existence of its table.
 type tableMemory struct {
 	isKnown, isMissing bool
 	gapped             []string // the caches that it has given a gap; a repair may end that before the table is back
+	originsNotedAt     time.Time
 }
 
 // noteTable logs the consequences if the table has disappeared or returned. The first reading of a term counts as either, because the
 // former leader may have seen the opposite.
 func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 	if m.table.isKnown && m.table.isMissing == isMissing {
-		return nil
+		return m.noteOrigins(ctx)
 	}
 
 	next := tableMemory{isKnown: true, isMissing: isMissing}
@@ -37,10 +47,10 @@ func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 		for _, record := range usersOfTable(s, m.name) {
 			need, _ := s.NeedOf(record.Name)
 			awaitsReturn := hasTableGap(record) && need.Cause != codeTableReturned
-			awaitsTriggers := mapping.SpecOf(record.Spec).Way == mapping.WayTrigger && record.Origin == "" // they come with the table
+			hadTable := record.Origin != "" || (m.table.isKnown && mapping.SpecOf(record.Spec).Way != mapping.WayTrigger)
 
 			switch {
-			case isMissing && !awaitsTriggers:
+			case isMissing && hadTable:
 				next.gapped = append(next.gapped, record.Name)
 				marks = append(marks, observe.GapWithDeletions(record.Name, codeTableMissing))
 			case !isMissing && (awaitsReturn || slices.Contains(m.table.gapped, record.Name)):
@@ -54,6 +64,26 @@ func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 	}
 	m.table = next
 	return nil
+}
+
+// noteOrigins logs for each new cache without triggers that the table exists.
+func (m *mover) noteOrigins(ctx context.Context) error {
+	if m.table.isMissing || time.Since(m.table.originsNotedAt) < originsNotedEvery {
+		return nil
+	}
+	m.table.originsNotedAt = time.Now()
+
+	var marks []fsm.ObserveTable
+	m.task.Log.View(func(s *fsm.State) {
+		s.Mappings("", func(record fsm.Mapping) bool {
+			isUnmarked := record.Source == m.name && record.Origin == "" && record.Captured == ""
+			if isUnmarked && mapping.SpecOf(record.Spec).Way == mapping.WayOutbox {
+				marks = append(marks, observe.Origin(record.Name, originTable))
+			}
+			return true
+		})
+	})
+	return m.need(ctx, sorted{}, marks)
 }
 
 // usersOfTable returns the caches of a source that do not follow the binary log.

@@ -95,8 +95,10 @@ func (m *mover) step(ctx context.Context) time.Duration {
 	case err != nil:
 		m.fails.fail(reason(err), err)
 		m.state.update(func(s *Status) { s.State, s.Detail = StateFailing, reason(err) })
+		m.state.failed.Store(m.state.begun.Load())
 		wait := doubling(m.task.config.RetryMin, m.task.config.RetryMax, m.fails.failures)
-		if errors.Is(err, mysql.ErrNotPrimary) || m.tableless {
+		_, isTableAtFault := errors.AsType[*mysql.TableError](err)
+		if errors.Is(err, mysql.ErrNotPrimary) || m.tableless || isTableAtFault || errors.Is(err, mysql.ErrLocked) {
 			return min(wait, time.Second) // however long a planned switch or the setup takes, rows must not wait after it
 		}
 		return wait
@@ -145,12 +147,12 @@ func (m *mover) pace(read int, whole bool, took time.Duration) time.Duration {
 // move reads the first rows, logs their events, and deletes them, in this order. So after any failure rows may be
 // relayed again, but none is lost. whole is false if there may be more rows.
 func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
+	reading := m.state.begun.Add(1) // before the statement begins, so that a mark that was taken before is followed by a later reading
 	if err := m.forget(ctx); err != nil {
 		return 0, false, err
 	}
 	limit := m.limit
 	began := time.Now()
-	reading := m.state.begun.Add(1) // before the statement begins, so that a mark that was taken before is followed by a later reading
 	batch, err := m.source.Read(ctx, limit)
 	m.tableless = errors.Is(err, mysql.ErrNoTables)
 	if err != nil && !m.tableless {
@@ -159,7 +161,6 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 	if err := m.noteTable(ctx, m.tableless); err != nil { // before a barrier can pass with this reading
 		return 0, false, err
 	}
-	m.state.noteFault(&m.state.missing, err)
 	if m.tableless {
 		m.state.absent.Store(reading)
 		return 0, false, err

@@ -21,11 +21,10 @@ func (t *Task) Notices() (notices []string) {
 		state := t.states[source]
 		var isRunning bool
 		var unknown unknownName
-		var missing, unpurged *mysql.TableError
+		var unpurged *mysql.TableError
 		state.update(func(s *Status) {
 			isRunning = s.Running
 			unknown = state.unknown
-			missing = state.missing
 			unpurged = state.unpurged
 		})
 		if !isRunning {
@@ -37,11 +36,6 @@ func (t *Task) Notices() (notices []string) {
 				notices = append(notices, fmt.Sprintf("Outbox rows of source %s have named the unknown cache %q in the last two minutes, "+
 					"and were moved to quiesce_refused. Correct the name in the application, and then run quiesce cache repair "+
 					"for the cache that it meant.", source, unknown.name))
-			}
-
-			// A cache with the gap reports the table itself. One that was added without the table has lost nothing.
-			if missing != nil && slices.ContainsFunc(usersOfTable(s, source), func(user fsm.Mapping) bool { return !hasTableGap(user) }) {
-				notices = append(notices, "Applications cannot report changes in source "+source+", because "+missing.Advice())
 			}
 		})
 
@@ -56,8 +50,8 @@ func (p *sourceState) noteUnknown(name string) {
 	p.update(func(*Status) { p.unknown = unknownName{name: name, seenAt: time.Now()} })
 }
 
-// noteFault stores the fault of a table that an error has, or nil, in one of the state's fields.
-func (p *sourceState) noteFault(field **mysql.TableError, err error) {
+// noteUnpurged takes the result of a purge of fences.
+func (p *sourceState) noteUnpurged(err error) {
 	fault, _ := errors.AsType[*mysql.TableError](err)
-	p.update(func(*Status) { *field = fault })
+	p.update(func(*Status) { p.unpurged = fault })
 }

@@ -47,7 +47,7 @@ func (p *purger) purge(ctx context.Context) {
 		Keep: func(fence string) int { return p.use(cluster, fence) }}
 	purged, err := p.source.PurgeFences(ctx, rule)
 	state := p.task.states[p.name]
-	state.noteFault(&state.unpurged, err)
+	state.noteUnpurged(err)
 	switch {
 	case ctx.Err() != nil, p.task.missesUnusedTable(p.name, err):
 		return

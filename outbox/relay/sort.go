@@ -55,7 +55,7 @@ func (m *mover) sort(ctx context.Context, rows []mysql.OutboxRow) (sorted, error
 			}
 		}
 	}
-	m.noteMisnamed(out, rows, mappings)
+	m.noteMisnamed(ctx, out, rows, mappings)
 	return out, nil
 }
 

@@ -42,6 +42,7 @@ type sourceState struct {
 	begun   atomic.Uint64 // number of readings of the table that have begun
 	drained atomic.Uint64 // the last of them that reached the end and whose rows were logged
 	absent  atomic.Uint64 // the last of them that found no table
+	failed  atomic.Uint64 // the last attempt that has failed
 
 	mu        sync.Mutex
 	status    Status
@@ -51,8 +52,8 @@ type sourceState struct {
 	probeErr  error     // of a probe in the last round; nil if none has failed
 
 	// For [Task.Notices].
-	unknown           unknownName
-	missing, unpurged *mysql.TableError
+	unknown  unknownName
+	unpurged *mysql.TableError
 }
 
 func newSourceState(name string) *sourceState {
@@ -70,7 +71,7 @@ func (p *sourceState) begin() {
 	p.update(func(s *Status) {
 		p.before, p.drainedAt = *s, time.Time{}
 		p.probeErr = nil
-		p.missing, p.unpurged = nil, nil
+		p.unpurged = nil
 		*s = Status{Source: p.name, Running: true, State: StateRunning, RelayedTotal: s.RelayedTotal, RefusedTotal: s.RefusedTotal}
 	})
 }

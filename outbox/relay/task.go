@@ -130,6 +130,12 @@ func (t *Task) Absent(source string, mark uint64) bool {
 	return ok && p.absent.Load() > mark
 }
 
+// Failed reports whether an attempt to relay the rows of a source has begun after the mark, and has failed.
+func (t *Task) Failed(source string, mark uint64) bool {
+	p, ok := t.states[source]
+	return ok && p.failed.Load() > mark
+}
+
 // IsFailing reports whether the last attempt to relay the rows of a source has failed.
 func (t *Task) IsFailing(source string) bool {
 	p, ok := t.states[source]
