@@ -41,13 +41,14 @@ type CaptureChanges struct {
 	// Removed has the rows whose keys were removed without events, and that need repeats: see [RepeatBatch].
 	Removed []RowPack `cbor:"6,keyasint,omitempty" json:",omitempty"`
 
-	LongKeys bool `cbor:"7,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
+	LongKeys     bool `cbor:"7,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
+	VeryLongKeys bool `cbor:"8,keyasint,omitempty" json:",omitempty"`
 }
 
 func (CaptureChanges) kind() Kind { return kindCaptureChanges }
 
 func (c CaptureChanges) level() int {
-	level := max(levelIf(len(c.Parents) > 0, feature.Level5), levelIf(len(c.Removed) > 0, feature.Level6), levelIf(c.LongKeys, feature.Level7))
+	level := max(levelIf(len(c.Parents) > 0, feature.Level5), levelIf(len(c.Removed) > 0, feature.Level6), levelOfKeys(c.LongKeys, c.VeryLongKeys))
 	for _, t := range c.Tables {
 		level = max(level, levelIf(t.Routine, feature.Level3), levelIf(t.Dropped, feature.Level5), levelIf(t.Surplus, feature.Level6),
 			levelIf(t.KeepsRows, feature.Level8))
@@ -84,7 +85,7 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 		}
 	}
 
-	if r := (EnqueueEvents{Events: c.Events, Read: &c.Read, LongKeys: c.LongKeys}).apply(s); r.Refused() {
+	if r := (EnqueueEvents{Events: c.Events, Read: &c.Read, LongKeys: c.LongKeys, VeryLongKeys: c.VeryLongKeys}).apply(s); r.Refused() {
 		return r
 	}
 	for _, parent := range c.Parents {
@@ -126,7 +127,7 @@ func (c CaptureChanges) inBounds() bool {
 		rows += len(h.Rows)
 		if len(h.XID) > XIDBytesMax || len(h.Whole) > MappingsMax ||
 			slices.ContainsFunc(h.Whole, func(name string) bool { return len(name) > NameBytesMax }) ||
-			slices.ContainsFunc(h.Rows, func(r RowRef) bool { return len(r.Mapping) > NameBytesMax || len(r.PK) > pkBytesMax(c.LongKeys) }) {
+			slices.ContainsFunc(h.Rows, func(r RowRef) bool { return len(r.Mapping) > NameBytesMax || len(r.PK) > pkBytesMax(c.LongKeys, false) }) {
 			return false
 		}
 	}

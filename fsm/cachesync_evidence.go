@@ -30,7 +30,7 @@ type Unchecked struct {
 }
 
 func (c CheckpointReconciliation) level() int {
-	return max(levelIf(c.Unchecked != Unchecked{}, feature.Level3), levelIf(c.LongKeys, feature.Level7))
+	return max(levelIf(c.Unchecked != Unchecked{}, feature.Level3), levelOfKeys(c.LongKeys, c.VeryLongKeys))
 }
 
 func (c CheckpointReconciliation) reduced(level int) Command {

@@ -35,7 +35,8 @@ type AdvanceFanOuts struct {
 	Events   []RowRef     `cbor:"4,keyasint,omitempty"`
 	Need     string       `cbor:"5,keyasint,omitempty"` // why children cannot be looked up; a reconciliation then replaces all its fan-outs
 
-	LongKeys bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
+	LongKeys     bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
+	VeryLongKeys bool `cbor:"7,keyasint,omitempty" json:",omitempty"`
 }
 
 const (
@@ -55,7 +56,7 @@ func (c AdvanceFanOuts) apply(s *cachesync) Result {
 		return refuse(CodeInvalid, "pages out of bounds")
 	}
 	if len(c.Events) > 0 {
-		if r := (EnqueueEvents{Events: c.Events, LongKeys: c.LongKeys}).apply(s); r.Refused() {
+		if r := (EnqueueEvents{Events: c.Events, LongKeys: c.LongKeys, VeryLongKeys: c.VeryLongKeys}).apply(s); r.Refused() {
 			return r
 		}
 	}
@@ -91,7 +92,7 @@ func (s *cachesync) advanceFanOut(mapping string, page FanOutPage) {
 // noteParent records the change of a parent.
 func (s *cachesync) noteParent(parent RowRef) {
 	f, exists := s.fanOuts.get(parent.key())
-	if !exists && s.fanOuts.len() >= s.capacity.pending/pendingPerFanOut {
+	if !exists && s.FanOutRoom() <= 0 {
 		s.need(parent.Mapping, causeFanOutsFull, true)
 		return
 	}
@@ -122,6 +123,9 @@ func (s *cachesync) dropFanOutsOf(mapping string) bool {
 	}
 	return len(keys) > 0
 }
+
+// FanOutRoom returns how many further fan-outs the state can hold.
+func (s *cachesync) FanOutRoom() int { return s.capacity.pending/pendingPerFanOut - s.fanOuts.len() }
 
 // FanOuts visits those of a mapping in the order of their parents, after a given one.
 func (s *cachesync) FanOuts(mapping, after string, visit func(FanOut) bool) {

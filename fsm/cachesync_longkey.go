@@ -12,11 +12,20 @@ import (
 // LongPKBytesMax is the length of the longest row key in such a command.
 const LongPKBytesMax = 1_280
 
-// PKBytesMaxAt returns the length of the longest row key that nodes of a level accept.
-func PKBytesMaxAt(level int) int { return pkBytesMax(level >= feature.Level7) }
+// VeryLongPKBytesMax is the same for a command with VeryLongKeys. An index of InnoDB holds 3,072 bytes, which an event may have in
+// hexadecimal.
+const VeryLongPKBytesMax = 8 << 10
 
-func pkBytesMax(longKeys bool) int {
-	if longKeys {
+// PKBytesMaxAt returns the length of the longest row key that nodes of a level accept.
+func PKBytesMaxAt(level int) int {
+	return pkBytesMax(level >= feature.Level7, level >= feature.Level10)
+}
+
+func pkBytesMax(longKeys, veryLongKeys bool) int {
+	switch {
+	case veryLongKeys:
+		return VeryLongPKBytesMax
+	case longKeys:
 		return LongPKBytesMax
 	}
 	return PKBytesMax
@@ -25,8 +34,17 @@ func pkBytesMax(longKeys bool) int {
 // HasLongKeys reports whether a command with some rows needs LongKeys.
 func HasLongKeys(rows []RowRef) bool { return slices.ContainsFunc(rows, RowRef.isLong) }
 
+// HasVeryLongKeys reports whether a command with some rows needs VeryLongKeys too.
+func HasVeryLongKeys(rows []RowRef) bool {
+	return slices.ContainsFunc(rows, func(r RowRef) bool { return len(r.PK) > LongPKBytesMax })
+}
+
 func (r RowRef) isLong() bool { return len(r.PK) > PKBytesMax }
 
-func (c EnqueueEvents) level() int { return levelIf(c.LongKeys, feature.Level7) }
+func levelOfKeys(longKeys, veryLongKeys bool) int {
+	return max(levelIf(longKeys, feature.Level7), levelIf(veryLongKeys, feature.Level10))
+}
 
-func (c AdvanceFanOuts) level() int { return levelIf(c.LongKeys, feature.Level7) }
+func (c EnqueueEvents) level() int { return levelOfKeys(c.LongKeys, c.VeryLongKeys) }
+
+func (c AdvanceFanOuts) level() int { return levelOfKeys(c.LongKeys, c.VeryLongKeys) }

@@ -7,6 +7,20 @@ import (
 	"github.com/quiescehq/quiesce/internal/feature"
 )
 
+func TestVeryLongKey_NeedsItsFieldAndLevel10(t *testing.T) {
+	t.Parallel()
+	s := fresh(t)
+	do(s, PutMapping{Name: "m", Target: "cache"})
+
+	for bytes, accepted := range map[int]bool{VeryLongPKBytesMax: true, VeryLongPKBytesMax + 1: false} {
+		rows := []RowRef{{Mapping: "m", PK: strings.Repeat("x", bytes)}}
+		command := EnqueueEvents{Events: rows, LongKeys: true, VeryLongKeys: HasVeryLongKeys(rows)}
+		if result := do(s, command); result.Refused() == accepted || (Op{Command: command}).Level() != feature.Level10 {
+			t.Errorf("%d bytes: the code is %q, and the level %d", bytes, result.Code, Op{Command: command}.Level())
+		}
+	}
+}
+
 func TestLongKey_IsAcceptedOnlyInACommandThatSaysSo(t *testing.T) {
 	t.Parallel()
 	s := fresh(t)

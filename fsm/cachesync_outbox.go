@@ -77,7 +77,8 @@ type EnqueueEvents struct {
 	Drop           bool     `cbor:"4,keyasint,omitempty"` // see Event
 	Read           *LogRead `cbor:"5,keyasint,omitempty"` // nil if they do not come from a binary log; otherwise Events may be empty
 
-	LongKeys bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
+	LongKeys     bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
+	VeryLongKeys bool `cbor:"7,keyasint,omitempty" json:",omitempty"`
 }
 
 func (EnqueueEvents) kind() Kind { return kindEnqueueEvents }
@@ -87,7 +88,7 @@ func (c EnqueueEvents) apply(s *cachesync) Result {
 		return r
 	}
 	if none := c.Read != nil && len(c.Events)+len(c.Spans) == 0; !none {
-		if r := s.checkRows(c.Events, c.Spans, pkBytesMax(c.LongKeys)); r.Refused() {
+		if r := s.checkRows(c.Events, c.Spans, pkBytesMax(c.LongKeys, c.VeryLongKeys)); r.Refused() {
 			return r
 		}
 	}

@@ -136,7 +136,8 @@ type CheckpointReconciliation struct {
 	NotComparable []NotComparable `cbor:"11,keyasint,omitempty"`
 	Unchecked     Unchecked       `cbor:"12,keyasint,omitempty" json:",omitzero"` // totals
 
-	LongKeys bool `cbor:"13,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
+	LongKeys     bool `cbor:"13,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
+	VeryLongKeys bool `cbor:"14,keyasint,omitempty" json:",omitempty"`
 }
 
 func (CheckpointReconciliation) kind() Kind { return kindCheckpointReconciliation }
@@ -149,7 +150,7 @@ func (c CheckpointReconciliation) apply(s *cachesync) Result {
 	if p.Phase != ReconciliationRows || p.Cursor != c.From || len(c.Cursor) > PKBytesMax || len(c.Repairs) > RepairsBatchMax {
 		return refuse(CodeInvalid, "the checkpoint does not continue the reconciliation")
 	}
-	tokens, r := s.repair(p, c.Repairs, c.LongKeys)
+	tokens, r := s.repair(p, c.Repairs, c.LongKeys, c.VeryLongKeys)
 	if r.Refused() {
 		return r
 	}
@@ -173,11 +174,12 @@ func clipNotComparable(list []NotComparable) []NotComparable {
 }
 
 // repair enqueues an event for each row, all or none.
-func (s *cachesync) repair(p Reconciliation, rows []RowRef, longKeys bool) ([]EventToken, Result) {
+func (s *cachesync) repair(p Reconciliation, rows []RowRef, longKeys, veryLongKeys bool) ([]EventToken, Result) {
 	if len(rows) == 0 {
 		return nil, Result{}
 	}
-	r := EnqueueEvents{Events: rows, Reconciliation: p.ID, Drop: p.Mode == ReconciliationInvalidate, LongKeys: longKeys}.apply(s)
+	r := EnqueueEvents{Events: rows, Reconciliation: p.ID, Drop: p.Mode == ReconciliationInvalidate, LongKeys: longKeys,
+		VeryLongKeys: veryLongKeys}.apply(s)
 	if r.Refused() {
 		return nil, r
 	}
@@ -208,7 +210,7 @@ func (c CheckpointKeys) apply(s *cachesync) Result {
 	if !p.Orphans || p.Scan != c.From || len(c.Scan.Life) > IDBytesMax || len(c.Orphans) > RepairsBatchMax || c.Counts.Removed > p.Removals {
 		return refuse(CodeInvalid, "the checkpoint does not continue the reconciliation")
 	}
-	tokens, r := s.repair(p, c.Orphans, false)
+	tokens, r := s.repair(p, c.Orphans, false, false)
 	if r.Refused() {
 		return r
 	}

@@ -105,8 +105,8 @@ func (r *report) ops(run *run) []fsm.Op {
 			later.Events = append(later.Events, r.failure(it, run.delayMs(it)))
 		}
 	}
-	renew.LongKeys = fsm.HasLongKeys(renew.Events)
-	renewDrop.LongKeys = fsm.HasLongKeys(renewDrop.Events)
+	renew.LongKeys, renew.VeryLongKeys = fsm.HasLongKeys(renew.Events), fsm.HasVeryLongKeys(renew.Events)
+	renewDrop.LongKeys, renewDrop.VeryLongKeys = fsm.HasLongKeys(renewDrop.Events), fsm.HasVeryLongKeys(renewDrop.Events)
 	var ops []fsm.Op
 	add := func(rows int, command fsm.Command) {
 		if rows > 0 {

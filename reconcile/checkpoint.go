@@ -104,7 +104,7 @@ func (p *reconciliation) step(steps []*stretch) fsm.CheckpointReconciliation {
 		}
 	}
 	sum.counts.Repaired += uint64(len(c.Repairs))
-	c.LongKeys = fsm.HasLongKeys(c.Repairs)
+	c.LongKeys, c.VeryLongKeys = fsm.HasLongKeys(c.Repairs), fsm.HasVeryLongKeys(c.Repairs)
 	c.Filled += sum.filled
 	c.Unchecked = sum.unchecked
 	c.Counts, c.Expected, c.Actual, c.NotComparable = sum.counts, reconciliationSum(sum.expected), reconciliationSum(sum.actual), sum.notComparable

@@ -149,7 +149,7 @@ func (p *reconciliation) enqueueRepairs(ctx context.Context, rows []fsm.RowRef) 
 			return err
 		}
 		result, err := p.propose(ctx, fsm.EnqueueEvents{Events: batch, Reconciliation: p.logged.ID,
-			Drop: p.logged.Mode == fsm.ReconciliationInvalidate, LongKeys: fsm.HasLongKeys(batch)})
+			Drop: p.logged.Mode == fsm.ReconciliationInvalidate, LongKeys: fsm.HasLongKeys(batch), VeryLongKeys: fsm.HasVeryLongKeys(batch)})
 		if err != nil {
 			return err
 		}

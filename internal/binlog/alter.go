@@ -15,6 +15,8 @@ type alteration struct {
 	created  []definition // the added columns that certainly did not exist
 	inserted []string     // the added columns that have FIRST or AFTER
 	reorders bool         // an existing column has FIRST or AFTER
+	moved    []string     // all columns that have it
+	anchors  []string     // the columns after which others were put; "" stands for FIRST
 
 	toUnicode   bool // all texts are converted to utf8mb4, which can hold each of them
 	setsCharset bool // the default of the table, which a column takes when it is declared without one
@@ -175,6 +177,9 @@ func (a *alteration) takeColumn(clause []token) bool {
 	hasPlace := has(rest, "FIRST", "AFTER")
 	a.moves = a.moves || hasPlace
 	a.reorders = a.reorders || (hasPlace && !verb.is("ADD"))
+	if hasPlace {
+		a.notePlace(name, rest)
+	}
 	switch {
 	case verb.is("ADD"):
 		a.add(definition{name, rest}, hasPlace, has(clause, "EXISTS"))
@@ -192,6 +197,15 @@ func (a *alteration) takeColumn(clause []token) bool {
 		return false
 	}
 	return true
+}
+
+func (a *alteration) notePlace(name string, rest []token) {
+	anchor := ""
+	if last := len(rest) - 1; last > 0 && rest[last-1].is("AFTER") {
+		anchor = strings.ToLower(rest[last].text)
+	}
+	a.moved = append(a.moved, name)
+	a.anchors = append(a.anchors, anchor)
 }
 
 func (a *alteration) add(d definition, hasPlace, mayExist bool) {

@@ -11,13 +11,10 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-const (
-	cascadeRowsMax  = 50_000 // that the rows of one event may change through foreign keys
-	lookupValuesMax = 200    // parents in one query
-)
+const lookupValuesMax = 500 // parents in one query
 
 var (
-	errCascadeTooLarge = fmt.Errorf("they are more than %d", cascadeRowsMax)
+	errCascadeTooLarge = fmt.Errorf("they are more than %d", keptRowsMax)
 	errParentUnknown   = errors.New("the binary log lacks a column of a foreign key, or has it in a type that cannot be read")
 )
 
@@ -76,7 +73,7 @@ func (s *Stream) noteCascades(l *layout, deleted, updated bool, into *parentChan
 	switch into.weight += before.weight(); {
 	case !known || !complete:
 		into.unknown = errParentUnknown
-	case into.weight > cascadeRowsMax:
+	case into.weight > keptRowsMax:
 		into.unknown = errCascadeTooLarge
 	default:
 		into.all = append(into.all, change{before, after})
@@ -119,11 +116,14 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []c
 		from.limitLocks()
 	}
 
-	w := walk{from: from, budget: cascadeRowsMax, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes}}}
+	s.current.cascades = true
+	w := walk{from: from, into: &s.found, budget: keptRowsMax, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes}}}
+	known := len(s.found.keys)
 	if err := w.run(ctx); err != nil {
-		if err == errUnreadable || err == errCascadeTooLarge { // the next events must not wait for the same failure
+		if err != errUntracked && err != errNoIndex { // the next events must not wait for the same failure
 			s.past.drop(from)
 		}
+		s.found.keys = s.found.keys[:known] // the reconciliation covers the others
 		return err
 	}
 
@@ -147,7 +147,7 @@ func (t *watched) addKeys(into *changes, v version, exists bool) {
 		for i, c := range m.key {
 			cells[i] = v[slices.Index(t.tracked, strings.ToLower(c.Name))]
 		}
-		if why := into.addRow(m, cells); exists {
+		if why := into.addRow(m, cells); exists || m.rule.Spec().Mode == mapping.Invalidate {
 			into.noteUnkeyed(m, cells, why)
 		}
 	}
@@ -157,6 +157,7 @@ func (t *watched) addKeys(into *changes, v version, exists bool) {
 // snapshot also has rows that were deleted or moved since.
 type walk struct {
 	from   *snapshot
+	into   *changes // gets the keys of deleted rows that no step needs, which saves most of the memory of a large cascade
 	steps  []step
 	seen   map[visit]bool // foreign keys may form cycles
 	budget int            // for further rows; negative if there were too many
@@ -219,7 +220,9 @@ func (w *walk) change(ctx context.Context, e *edge, values []version, becomes fu
 	next := step{table: e.child}
 	take := func(v version) bool {
 		c := change{before: v, after: becomes(v)}
-		if id := (visit{e.child, c.before.id(), c.after.id()}); !w.seen[id] {
+		if c.after == nil && len(e.child.children) == 0 {
+			e.child.addKeys(w.into, v, false)
+		} else if id := (visit{e.child, c.before.id(), c.after.id()}); !w.seen[id] {
 			w.seen[id] = true
 			next.changes = append(next.changes, c)
 		}

@@ -93,6 +93,8 @@ func (s *Stream) withMappedTables(ctx context.Context, known map[tableName]*shap
 			return nil, err
 		}
 
+		s.server.noteBounds(ctx, s.head.settings, described)
+
 		wanted = nil
 		for name, t := range described {
 			all[name] = t
@@ -212,6 +214,7 @@ func (t *shape) settled() *shape {
 	next.unsettled = false
 	next.former = nil
 	next.original = nil
+	next.mayHaveShrunk = false
 	return &next
 }
 
@@ -241,7 +244,9 @@ func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error
 	}
 
 	for _, t := range altered {
-		s.judge(e, t, known[t.name])
+		own := e
+		own.understood = e.understood && s.keepsPartitionedRows(ctx, e, t, known[t.name])
+		s.judge(own, t, known[t.name])
 		if len(t.tracked) > 0 { // the server may refuse to read it from an older snapshot
 			s.past.restart()
 		}

@@ -45,6 +45,7 @@
 // number of tables, including system-versioned ones. A parent without children costs one query for each foreign key.
 //
 // A new snapshot is opened every two seconds and none is used for more than ten, so InnoDB's purge is delayed only briefly.
+// Only one that is serving a large transaction lasts for up to a minute.
 // If the leader freezes, the server ends its session after ten seconds. On MySQL a snapshot holds no lock between queries.
 // The watch for long transactions ignores these sessions.
 //
@@ -76,9 +77,10 @@
 // # Limits
 //
 // In memory are one batch, up to ten more of the present transaction, 8 MiB of images for each of the two, one event of at most
-// 20 MiB, and at most 32 MiB for unpacking a compressed transaction. Larger
+// 130 MiB, and at most 32 MiB for unpacking a compressed transaction. Larger
 // events are skipped: rows then name their whole mappings, and a statement all mappings. Each of two snapshots remembers at most
-// 100,000 rows, and a cascade has at most 50,000; a row counts once more for each 256 bytes of its keys.
+// 500,000 rows, and a cascade has at most a million; a row counts once more for each 256 bytes of its keys. Up to a million keys
+// wait for the end of a transaction with cascades, and as many for the commits of XA transactions.
 //
 // # Not here
 //

@@ -3,7 +3,6 @@ package binlog
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -28,6 +27,7 @@ type transaction struct {
 	commitsXID     string // the prepared transaction that it commits
 	urgent         bool   // the position after it should be stored soon
 	defines        bool   // it has DDL on a table that matters
+	cascades       bool   // it reads from a snapshot, so its keys wait for its end
 
 	changed bool     // it may have changed a table that matters
 	witness *witness // or nil
@@ -165,7 +165,7 @@ func (s *Stream) decode(ctx context.Context, e *replication.BinlogEvent) error {
 		return s.query(ctx, &event.QueryEvent, false)
 	case *skippedRows:
 		if event.table != nil {
-			s.needRows(s.tableOf(event.table), errRowsTooLarge)
+			s.needRows(s.tableOf(event.table), e.Header.EventType, errRowsTooLarge)
 		}
 	case *replication.ExecuteLoadQueryEvent:
 		s.loseAllRows()
@@ -221,6 +221,11 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 	// tables' new times of creation, and would take them for a restore outside the log.
 	t := &s.current
 	s.dropImages() // unless it was an ordinary commit
+	if t.cascades {
+		t.cascades = false
+		s.past.endServing(t)
+	}
+
 	var withAltered map[string]Cause
 	if t.defines {
 		withAltered, s.found.whole = s.found.whole, nil
@@ -342,69 +347,4 @@ func (s *Stream) needAll(cause string) {
 	for name := range s.request.Mappings {
 		s.found.need(name, cause)
 	}
-}
-
-const causeXA = "an XA transaction was committed whose rows are not known"
-
-// limitHeld drops the keys of an XA transaction if there are too many to keep.
-func (s *Stream) limitHeld() {
-	capacity := s.request.HeldKeysMax
-	for _, h := range s.held() {
-		capacity -= len(h.Keys)
-	}
-
-	if len(s.found.keys) > capacity {
-		for _, k := range s.found.keys {
-			s.found.need(k.Mapping, causeXA)
-		}
-		s.found.keys = nil
-	}
-}
-
-func (s *Stream) held() []Held {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.batch.Held
-}
-
-// prepare ends an XA transaction whose changes are not visible yet. One without changes is kept, too, so that it can be
-// told from one that is unknown.
-func (s *Stream) prepare() error {
-	s.limitHeld()
-
-	h := Held{XID: s.current.xid, Keys: s.found.keys, Whole: slices.Sorted(maps.Keys(s.found.whole))}
-	s.found = changes{shards: s.found.shards, unkeyed: s.found.unkeyed}
-	s.current.xa = false // so that these are published
-	return s.end(func(all []Held) []Held {
-		if all = without(all, h.XID); len(all) < s.request.HeldMax {
-			all = append(all, h)
-		}
-		return all
-	})
-}
-
-// release takes the commit or the rollback of a prepared transaction.
-func (s *Stream) release(xid string, committed bool) error {
-	all := s.held()
-	switch at := slices.IndexFunc(all, func(h Held) bool { return h.XID == xid }); {
-	case !committed:
-	case at < 0:
-		// The prepare lies before the beginning of capture, or there was no capacity to keep it. Any key may be stale after this commit.
-		s.needAll(causeXA)
-	default:
-		s.found.keys = append(s.found.keys, all[at].Keys...)
-		for _, name := range all[at].Whole {
-			s.found.need(name, causeXA)
-		}
-	}
-
-	s.current.xa, s.current.commitsXID = false, xid
-	if committed { // its rows were logged when it was prepared, which may have been before the snapshots
-		s.loseAllRows()
-	}
-	return s.end(func(all []Held) []Held { return without(all, xid) })
-}
-
-func without(all []Held, xid string) []Held {
-	return slices.DeleteFunc(all, func(h Held) bool { return h.XID == xid })
 }

@@ -76,8 +76,9 @@ func (t *watched) hasOwnRows() bool {
 func (c *changes) addParent(m followed, cells []mapping.Cell) {
 	switch key, ok := m.parent.ParentKey(cells); {
 	case !ok || len(key) > fsm.PKBytesMax:
-		c.need(m.name, fmt.Sprintf("a row of table %s has changed whose %s cannot be looked up, because it is too long or is not UTF-8",
-			m.rule.Spec().Table, strings.Join(m.parent.Spec().KeyColumns, ", ")))
+		why := fmt.Sprintf("a row of table %s has changed whose %s cannot be looked up, because it is too long or is not UTF-8",
+			m.rule.Spec().Table, strings.Join(m.parent.Spec().KeyColumns, ", "))
+		c.add(m.name, Cause{Text: why, KeepsRows: true})
 	case key != "":
 		c.keys = append(c.keys, Key{Mapping: m.name, Key: key})
 	}

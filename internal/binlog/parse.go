@@ -20,10 +20,10 @@ import (
 // The log has the events of all databases on the server, and these limits keep any of them from deciding how much memory
 // a reader needs.
 const (
-	eventBytesMax  = 4 << 20  // of a larger event, only the beginning is kept
-	othersBytesMax = 64 << 10 // larger rows of other tables are skipped, so that they make no garbage either
-	rowsBytesMax   = 20 << 20 // for rows of a table that matters: an UPDATE has a row twice, and a cached value may have 8 MiB
-	windowBytesMax = 32 << 20 // of a compressed transaction; enough for zstd's levels up to 20
+	eventBytesMax  = 4 << 20   // of a larger event, only the beginning is kept
+	othersBytesMax = 64 << 10  // larger rows of other tables are skipped, so that they make no garbage either
+	rowsBytesMax   = 130 << 20 // for rows of a table that matters: an UPDATE has a row twice, and MySQL accepts 64 MiB by default
+	windowBytesMax = 32 << 20  // of a compressed transaction; enough for zstd's levels up to 20
 
 	tableIDBytes = 6
 )
@@ -157,6 +157,10 @@ func (p *parser) parse(library *replication.BinlogParser, in io.Reader, head []b
 		}
 	}
 	return parsed.Event, err
+}
+
+func insertsRows(kind replication.EventType) bool {
+	return kind == replication.WRITE_ROWS_EVENTv1 || kind == replication.WRITE_ROWS_EVENTv2 || kind == replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1
 }
 
 func hasRows(kind replication.EventType) bool {

@@ -20,13 +20,17 @@ const (
 	// usually replaced within milliseconds.
 	lockedMax = time.Second
 
+	// servingMax is how long a snapshot may go on serving one transaction, although it has expired. If it holds locks, it asks every
+	// lockedMax whether DDL waits, and then gives up.
+	servingMax = time.Minute
+
 	// A snapshot that has served a cascade is kept until the position after that cascade is stored, but at most for pinnedMax. A
 	// stream that takes over may have to read the cascade again.
 	pinnedMax = lockedMax / 2
 	// queriesEndWithin is how long a query may go on after its stream was ended, because cancelling it would close its snapshot.
 	queriesEndWithin = 250 * time.Millisecond
 
-	recentRowsMax = 100_000 // that a snapshot remembers from the log
+	recentRowsMax = 500_000 // that a snapshot remembers from the log
 )
 
 // These errors say why the rows of a cascade are unknown. Users read them as part of a reconciliation's cause.
@@ -35,6 +39,7 @@ var (
 	errUntracked  = errors.New("the binary log does not show all rows that changed shortly before it")
 	errNoIndex    = errors.New("a foreign key has no visible index")
 	errUnreadable = errors.New("a table could not be read from the snapshot")
+	errDDLWaits   = errors.New("another session waited for a table that the snapshot had locked")
 )
 
 // past has snapshots from which a stream learns which rows a parent had when it was changed. A snapshot lacks the rows that
@@ -59,6 +64,10 @@ type snapshot struct {
 
 	servedFor Offset    // within the last transaction whose cascade it has served
 	servedAt  time.Time // from when pinnedMax counts
+	servesTo  time.Time // how long it may serve that transaction
+
+	account  *mysql.Account
+	askAfter time.Time // when it has to ask whether DDL waits
 
 	recent map[tableName]*recentRows
 	weight int // of all recent rows
@@ -174,6 +183,9 @@ func (p *past) follow(next *plan) {
 
 // serve notes that the snapshot is about to be read for a cascade of a transaction.
 func (s *snapshot) serve(t *transaction) {
+	if s.servedFor != t.begin {
+		s.servesTo = time.Now().Add(servingMax)
+	}
 	s.servedFor = t.begin
 	if s.unlock == nil { // on MariaDB the first read counts, because the snapshot holds locks from then on
 		s.servedAt = time.Now()
@@ -184,6 +196,34 @@ func (s *snapshot) serve(t *transaction) {
 func (s *snapshot) limitLocks() {
 	if s.unlock == nil {
 		s.expires, s.unlock = time.Now().Add(lockedMax), time.AfterFunc(lockedMax, s.Close)
+		s.askAfter = s.expires
+	}
+}
+
+// whyStop returns an error if the snapshot must not go on serving its transaction.
+func (s *snapshot) whyStop(ctx context.Context) error {
+	now := time.Now()
+	if now.After(s.servesTo) {
+		return errNoSnapshot
+	}
+	if s.unlock == nil || now.Before(s.askAfter) {
+		return nil
+	}
+
+	// All statements on a table queue up behind a waiting ALTER TABLE, which is worse than a reconciliation.
+	s.askAfter = now.Add(lockedMax)
+	if s.account.MayHoldUpDDL(ctx) {
+		return errDDLWaits
+	}
+	return nil
+}
+
+// endServing gives the snapshot that has served a transaction its usual end again.
+func (p *past) endServing(t *transaction) {
+	for _, s := range p.snapshots {
+		if s.servedFor == t.begin && s.unlock != nil {
+			s.unlock.Reset(time.Until(s.expires))
+		}
 	}
 }
 
@@ -204,7 +244,7 @@ func (s *Stream) takeSnapshot(ctx context.Context) (*snapshot, error) {
 		return nil, err
 	}
 
-	next := &snapshot{Snapshot: opened, expires: time.Now().Add(snapshotAgeMax), recent: map[tableName]*recentRows{}}
+	next := &snapshot{Snapshot: opened, account: s.server.account, expires: time.Now().Add(snapshotAgeMax), recent: map[tableName]*recentRows{}}
 	// Ask for the end after the snapshot is open. With an earlier offset, it could serve a cascade whose deleted rows it no longer has.
 	if next.after, err = s.head.endVia(ctx, opened); err != nil {
 		opened.Close()
@@ -236,7 +276,8 @@ func (s *Stream) awaitRead(ctx context.Context) error {
 // before returns the newest snapshot that does not see a transaction, or nil.
 func (p *past) before(t *transaction) *snapshot {
 	for _, s := range slices.Backward(p.snapshots) {
-		if s.after.Before(t.begin) && time.Now().Before(s.expires) {
+		isUsable := time.Now().Before(s.expires) || s.servedFor == t.begin
+		if s.after.Before(t.begin) && isUsable {
 			return s
 		}
 	}
@@ -333,7 +374,7 @@ func (s *snapshot) lose(table tableName) {
 }
 
 // children calls take with each row that may refer to one of some values, until take returns false. limit is the number of rows
-// after which take certainly does. The snapshot must be dropped after errUnreadable.
+// after which take certainly does. The snapshot must be dropped after any error of its own.
 func (s *snapshot) children(ctx context.Context, e *edge, values []version, limit int, take func(version) bool) error {
 	recent := s.recentOf(e.child.name)
 	switch {
@@ -350,8 +391,8 @@ func (s *snapshot) children(ctx context.Context, e *edge, values []version, limi
 	for _, v := range values {
 		lookup.Values = append(lookup.Values, v)
 	}
-	if s.Find(ctx, lookup, func(cells []mapping.Cell) bool { return take(cells) }) != nil {
-		return errUnreadable
+	if err := s.find(ctx, lookup, take); err != nil {
+		return err
 	}
 
 	// The snapshot lacks the rows that were written after it, so add those that were remembered from the log.
@@ -363,6 +404,28 @@ func (s *snapshot) children(ctx context.Context, e *edge, values []version, limi
 		}
 	}
 	return nil
+}
+
+// find reads rows for as long as they keep coming and nobody waits for the snapshot's locks.
+func (s *snapshot) find(ctx context.Context, lookup mysql.Lookup, take func(version) bool) error {
+	stopped := s.whyStop(ctx)
+	if stopped != nil {
+		return stopped
+	}
+
+	if s.unlock != nil {
+		s.unlock.Stop()
+		defer s.unlock.Reset(lockedMax) // for the next event of the transaction
+	}
+
+	err := s.Find(ctx, lookup, func(cells []mapping.Cell) bool {
+		stopped = s.whyStop(ctx)
+		return stopped == nil && take(cells)
+	})
+	if stopped == nil && err != nil {
+		return errUnreadable
+	}
+	return stopped
 }
 
 // referringTo returns lists of rows among which are all that refer to one of some values.

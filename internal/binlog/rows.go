@@ -162,24 +162,25 @@ func (s *Stream) rows(ctx context.Context, kind replication.EventType, e *replic
 
 	var parents parentChanges
 	if err := s.decodeRows(ctx, l, kind, e, &parents); err != nil {
-		s.needRows(l.table, err)
+		s.needRows(l.table, kind, err)
 	} else {
 		s.cascade(ctx, l.table, parents)
 	}
+
+	// The fields point into the event, which may be large.
+	clear(l.before)
+	clear(l.after)
 	return s.publish()
 }
 
 var errRowsTooLarge = fmt.Errorf("one event has more than %d MiB of them", rowsBytesMax>>20)
 
 // needRows notes that unknown rows of a table have changed.
-func (s *Stream) needRows(t *watched, cause error) {
-	why := fmt.Sprintf("rows of table %s in the binary log cannot be decoded: %v", t.name.table, cause)
+func (s *Stream) needRows(t *watched, kind replication.EventType, err error) {
+	cause := Cause{Text: fmt.Sprintf("rows of table %s in the binary log cannot be decoded: %v", t.name.table, err), KeepsRows: insertsRows(kind)}
 	s.loseRows(t)
-	for _, m := range t.mappings {
-		s.found.need(m.name, why)
-	}
-	for name := range t.cascades {
-		s.found.need(name, why)
+	for _, name := range t.reached() {
+		s.found.add(name, cause)
 	}
 }
 
@@ -310,7 +311,7 @@ func (s *Stream) readKey(ctx context.Context, k *keyReader, image, before []fiel
 		s.addImage(k.images, image, before, exists)
 	case why != "" && k.outdated:
 		into.need(k.name, "the table changed: "+why)
-	case exists: // a former row without a key has none in the cache either
+	case exists, k.rule.Spec().Mode == mapping.Invalidate: // only an application can have given the former row a key
 		into.noteUnkeyed(k.followed, k.cells, why)
 	}
 }

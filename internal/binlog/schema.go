@@ -44,6 +44,10 @@ type shape struct {
 	inserted    []string          // the columns that such statements have added, and whose places have shown that they moved no key column
 	unsettled   bool              // it follows DDL, and the stream has yet to pass describedBy
 	original    *original         // nil if it is unknown, or no longer needed
+	remembered  []string          // the columns before them, or as a mapping knows them; nil once a statement may have moved a key
+
+	hasSmallBounds bool // the server has said that no range partition ends at 2^63 or above
+	mayHaveShrunk  bool // a statement of the burst has reorganized ranges, whose former bounds are unknown
 
 	hasNewID   bool     // rows have come with an id that is not confirmed yet
 	outdatedBy Offset   // a later description, from before this offset, was different; zero if there is none
@@ -215,6 +219,10 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 			return err
 		}
 
+		if t.describedBy == (Offset{}) && !t.unsettled && t.remembered == nil {
+			t.remembered = ownNames(rule.TableColumns())
+		}
+
 		uses := usedColumns(rule.Spec())
 		if rule.IsGroup() {
 			uses = usedColumns(rule.Spec(), rule.Watched()...)
@@ -230,6 +238,15 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 		}
 	}
 	return p.track(ctx)
+}
+
+func ownNames(columns []mapping.Column) (names []string) {
+	for _, c := range columns {
+		if c.Table == "" {
+			names = append(names, strings.ToLower(c.Name))
+		}
+	}
+	return names
 }
 
 // allowLongKeys sets the limit for the row keys of all mappings.

@@ -2,7 +2,6 @@ package binlog
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -14,6 +13,10 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
+
+// keptRowsMax limits the keys that wait in memory for the end of their transaction, and the rows that one event may change through
+// foreign keys.
+const keptRowsMax = 1_000_000
 
 // Key names a row of a mapping, or one of its parents.
 type Key struct {
@@ -30,6 +33,8 @@ type Held struct {
 	XID   string
 	Keys  []Key
 	Whole []string // mappings of which any row may change with its commit
+
+	unabridged *Held // with the keys that Whole stands for; nil if they are unknown
 }
 
 // Request says what a stream reads.
@@ -112,19 +117,18 @@ func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
 	}
 
 	cells = m.rule.WithShard(cells, m.label)
+	limit := max(m.keyBytesMax, fsm.PKBytesMax)
 	tuple, why := m.rule.RowKey(cells)
 	if tuple != nil {
 		key := m.rule.EventKey(tuple)
-		limit := max(m.keyBytesMax, fsm.PKBytesMax)
-		if len(key) <= limit {
+		if why = m.rule.WhyNoEvent(key, limit); why == "" {
 			c.keys = append(c.keys, m.keyOf(key))
 			return ""
 		}
-		why = fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), limit)
 	}
 
-	if usable := m.rule.UsableRowKey(cells); usable != nil {
-		c.keys = append(c.keys, Key{Mapping: m.name, Key: m.rule.EventKey(usable)})
+	for _, key := range m.rule.UsableEventKeys(cells, limit) {
+		c.keys = append(c.keys, Key{Mapping: m.name, Key: key})
 	}
 	return why
 }
@@ -355,7 +359,10 @@ func (s *Stream) publish() error {
 		s.limitHeld()
 		return nil
 	}
-	if s.keepsKeys() {
+
+	// A snapshot would not outlast the wait for a full batch, so read all cascades of a transaction first.
+	readsSnapshot := s.current.cascades && len(s.found.keys) < keptRowsMax
+	if s.keepsKeys() || readsSnapshot {
 		return nil
 	}
 
@@ -392,6 +399,9 @@ func (s *Stream) publish() error {
 
 	clear(s.found.keys) // their images
 	s.found.keys = s.found.keys[:0]
+	if cap(s.found.keys) > 2*keptBatchesMax*s.request.KeysMax {
+		s.found.keys = nil
+	}
 	return nil
 }
 

@@ -15,8 +15,8 @@ import (
 
 // judge notes what a statement means for the mappings that a table reaches. next is the table's new shape.
 func (s *Stream) judge(e effect, t *watched, next *shape) {
-	if e.mayLoseRows(next, s.head.settings.mariaDB()) {
-		e.understood = false
+	if !t.ahead(&s.current) {
+		t.remembered = slices.SortedFunc(maps.Keys(t.columns), func(a, b string) int { return t.columns[a].index - t.columns[b].index })
 	}
 
 	v := s.verdictOn(e, next)
@@ -24,6 +24,9 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 	keepsTracked := v.spares(t.tracked, false) || t.keepsCascades(e)
 	misread := t.ahead(&s.current) && ((t.decoded && t.mayMoveKeys(e, next)) || !keepsTracked)
 	next.inserted = slices.Concat(next.inserted, e.inserted)
+	if e.understood && t.keepsPlaces(e) {
+		next.remembered = t.remembered
+	}
 
 	for _, m := range t.mappings {
 		spared := v.spares(m.uses, m.usesAll())
@@ -161,14 +164,10 @@ func (t *watched) keepsCascades(e effect) bool {
 // mayMoveKeys reports whether a statement may have moved or converted a column that is read from the rows of the log by its place. next reflects
 // the statement and perhaps later ones, each of which is judged in the same way.
 func (t *watched) mayMoveKeys(e effect, next *shape) bool {
-	if e.reorders || (e.moves && t.versioned) || overlap(e.removed, t.inserted) {
+	if e.moves && t.versioned {
 		return true
 	}
-
-	read := slices.Clone(t.tracked)
-	for _, m := range t.mappings {
-		read = append(read, m.keyNames()...)
-	}
+	read := t.readColumns()
 
 	// Their values may have been read with a later type.
 	isRetyped := func(d definition) bool { return slices.Contains(read, d.name) && t.certain[d.name].Name == "" }
@@ -176,6 +175,13 @@ func (t *watched) mayMoveKeys(e effect, next *shape) bool {
 		return e.toUnicode && t.columns[name].Collation != "" && t.certain[name].Name == ""
 	}
 	if slices.ContainsFunc(e.redefined, isRetyped) || slices.ContainsFunc(read, isConverted) {
+		return true
+	}
+
+	if t.keepsPlaces(e) {
+		return false
+	}
+	if e.reorders || overlap(e.removed, t.inserted) {
 		return true
 	}
 
@@ -187,6 +193,34 @@ func (t *watched) mayMoveKeys(e effect, next *shape) bool {
 		}
 	}
 	return !comeAfter(next.columns, e.inserted, read)
+}
+
+// readColumns returns the columns that are read from the rows of the log by their places.
+func (t *watched) readColumns() []string {
+	read := slices.Clone(t.tracked)
+	for _, m := range t.mappings {
+		read = append(read, m.keyNames()...)
+	}
+	return read
+}
+
+// keepsPlaces reports whether those columns are where they were before the burst, and a statement only concerns later places.
+func (t *watched) keepsPlaces(e effect) bool {
+	last := -1
+	for _, name := range t.readColumns() {
+		at := slices.Index(t.remembered, name)
+		if c, exists := t.columns[name]; !exists || c.index != at {
+			return false
+		}
+		last = max(last, at)
+	}
+	if last < 0 {
+		return false
+	}
+
+	leading := t.remembered[:last+1]
+	entersLeading := slices.Contains(e.anchors, "") || overlap(e.anchors, leading[:last])
+	return !entersLeading && !overlap(slices.Concat(e.removed, e.moved), leading)
 }
 
 // comeAfter reports whether each of some columns is known to follow all of some others.

@@ -59,6 +59,9 @@ var unusedBelow = [...][]string{
 		"A rollout can take an instance that keeps crashing for a scale-down, and succeed without it.",
 		"The cluster does not record the release that an instance reports.",
 	},
+	10: {
+		"An adopted cache cannot invalidate a key with a zero date, more than 255 characters of a column, or more than 1,280 bytes.",
+	},
 }
 
 // AwaitingUpgrade returns what is different while the cluster uses only the commands up to a level.

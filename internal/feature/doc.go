@@ -34,4 +34,7 @@ const (
 	// Level9 adds rollouts that count instances, the release that an instance reports, the declared types of an adopted cache's
 	// keys, and findings that outlast a full history. Its leaders prove that they lead before they write values to a Redis Cluster.
 	Level9 = 9
+
+	// Level10 adds events for the longest keys of adopted caches, and for those with a zero date.
+	Level10 = 10
 )

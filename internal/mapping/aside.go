@@ -193,6 +193,9 @@ func (m *Mapping) OnlyRemoves() bool { return m.spec.Mode == Invalidate && len(m
 // character but NoValue and packedMark.
 func (c *keyColumn) partOf(value string) (part, reason string) {
 	part, reason = c.canonical(c.class, c.fold, value)
+	if c.adopted && c.isZeroDate(value) {
+		return value, ""
+	}
 	if reason == "" || !c.adopted || c.class != keyText {
 		return part, reason
 	}
@@ -203,7 +206,7 @@ func (c *keyColumn) partOf(value string) (part, reason string) {
 			printable[i] = '_'
 		}
 	}
-	if _, reason := c.canonical(c.class, c.fold, string(printable)); reason != "" {
+	if _, reason := c.canonicalText(c.fold, string(printable), min(max(c.Length, keyTextRunesMax), adoptedTextRunesMax)); reason != "" {
 		return "", reason
 	}
 

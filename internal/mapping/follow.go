@@ -40,7 +40,9 @@ func (s Spec) Follow(was, now []Column) Followed {
 		refolded := s.Fold != "" && c.Table == "" && slices.Contains(s.keyColumns(), c.Name) && old.folds() != c.folds()
 		// No key of Redis contains the key of a parent. With another collation, a row may only find another parent, or none.
 		rejoined := role == roleKey && s.isOnlyParent(old.Table) && old.Base() == c.Base() && old.Collation != c.Collation
-		changesKeys := role == roleKey && !rejoined && !old.keepsKeys(c)
+		// Only the keys of texts with trailing spaces change, as the server's own lookups do.
+		unpadded := role == roleKey && !s.Sharded && old.Base() == "varchar" && c.Base() == "varchar" && old.padded() && !c.padded()
+		changesKeys := role == roleKey && !rejoined && !unpadded && !old.keepsKeys(c)
 		switch {
 		case !old.keepsTexts(c), changesKeys, refolded:
 			return Followed{Columns: was, Changed: s.changed(now, describeChange(old, c))}
@@ -54,7 +56,7 @@ func (s Spec) Follow(was, now []Column) Followed {
 			}
 		case c.Descending != old.Descending: // a scan that is under way may skip rows
 			needs = append(needs, "column "+c.Name+" is read in the other direction")
-		case rejoined, role == roleWhere && c.Collation != old.Collation:
+		case rejoined, unpadded, role == roleWhere && c.Collation != old.Collation:
 			needs = append(needs, describeChange(old, c))
 		}
 	}

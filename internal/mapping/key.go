@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	keyPartBytesMax = 4 * (keyTextRunesMax + keyPadRunes) * 3 // as JSON: an escaped character takes six or twelve bytes
+	keyPartBytesMax = 4 * (adoptedTextRunesMax + keyPadRunes) * 3 // as JSON: an escaped character takes six or twelve bytes
 	numberBytesMax  = 64
 	// exactFloatMax is the first integer that a float64 cannot distinguish from the next one: JSON numbers from here on
 	// may have been rounded.

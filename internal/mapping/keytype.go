@@ -131,7 +131,7 @@ func (c Column) canonical(class keyClass, fold bool, s string) (text, reason str
 	case keyDecimal:
 		return c.canonicalDecimal(s)
 	case keyText:
-		return c.canonicalText(fold, s)
+		return c.canonicalText(fold, s, keyTextRunesMax)
 	case keyBinary:
 		return c.canonicalHex(s)
 	case keyDate:
@@ -187,9 +187,9 @@ func (c Column) canonicalDecimal(s string) (text, reason string) {
 	return whole + "." + fraction, ""
 }
 
-func (c Column) canonicalText(fold bool, s string) (text, reason string) {
-	if len(s) > (keyTextRunesMax+keyPadRunes)*utf8.UTFMax {
-		return "", fmt.Sprintf("is longer than %d characters", keyTextRunesMax)
+func (c Column) canonicalText(fold bool, s string, runesMax int) (text, reason string) {
+	if len(s) > (runesMax+keyPadRunes)*utf8.UTFMax {
+		return "", fmt.Sprintf("is longer than %d characters", runesMax)
 	}
 	if c.padded() {
 		s = strings.TrimRight(s, " ")
@@ -197,8 +197,8 @@ func (c Column) canonicalText(fold bool, s string) (text, reason string) {
 	switch {
 	case !utf8.ValidString(s):
 		return "", "is not UTF-8"
-	case utf8.RuneCountInString(s) > keyTextRunesMax:
-		return "", fmt.Sprintf("is longer than %d characters", keyTextRunesMax)
+	case utf8.RuneCountInString(s) > runesMax:
+		return "", fmt.Sprintf("is longer than %d characters", runesMax)
 	case strings.ContainsFunc(s, isControl):
 		return "", "holds a control character"
 	}

@@ -41,7 +41,7 @@ func (c Column) MembersUncertain() bool {
 // canonicalMembers returns the value of an ENUM or SET in the spelling and order of the column's definition. Unknown names
 // stay as they are, because the column may have got more members since the mapping was compiled.
 func (c Column) canonicalMembers(s string) (text, reason string) {
-	if s, reason = c.canonicalText(false, s); reason != "" {
+	if s, reason = c.canonicalText(false, s, keyTextRunesMax); reason != "" {
 		return "", reason
 	}
 	if !strings.ContainsAny(s, `,'\`) && strings.Contains(c.Type, "'"+s+"'") {

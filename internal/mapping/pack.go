@@ -10,7 +10,7 @@ const (
 	// encodedKeyBytesMax is the length of the longest result of [EncodeKey] that the replicated state accepts.
 	encodedKeyBytesMax = 512
 	// longKeyBytesMax is the same for an adopted cache.
-	longKeyBytesMax = 1_280
+	longKeyBytesMax = 8 << 10
 
 	// packedMark begins a part that is in base64 instead of hexadecimal. Keys never have this character.
 	packedMark = "\x7f"

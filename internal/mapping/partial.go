@@ -248,7 +248,7 @@ func (m *Mapping) usable(valueOf func(column int) (text string, known bool)) []s
 			}
 			text, reason := c.partOf(text)
 			tuple[i] = text
-			if reason != "" || m.checkKeys(tuple) != nil || len(EncodeKey(tuple)) > encodedKeyBytesMax {
+			if reason != "" || m.checkKeys(tuple) != nil || m.WhyNoEvent(EncodeKey(tuple), encodedKeyBytesMax) != "" {
 				tuple[i] = NoValue
 			}
 		}

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -170,7 +171,7 @@ func selectChildren(m *mapping.Mapping, h hints, q ChildQuery) string {
 		}
 		refers[i] = strings.Join(equal, " AND ")
 	}
-	conditions := []string{"(" + strings.Join(refers, " OR ") + ")"}
+	conditions := []string{cmp.Or(amongIntegers("", q.Of.Referring, q.Parents), "("+strings.Join(refers, " OR ")+")")}
 	if q.After != nil {
 		conditions = append(conditions, keyset(m.PrimaryKey(), afterwards, q.After))
 	}

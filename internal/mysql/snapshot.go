@@ -1,11 +1,13 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,6 +22,9 @@ const (
 	// InnoDB's purge, so that of a frozen node must not stay.
 	SnapshotIdleMax = 10 * time.Second
 
+	// snapshotReadMax is how long a read may take whose rows keep coming. A parent can have a million children.
+	snapshotReadMax = 30 * time.Second
+
 	// snapshotLock, followed by the id of a connection, names a lock that marks the connection as one for snapshots. The
 	// watch for long transactions leaves such connections out.
 	snapshotLock = "quiesce.snapshot."
@@ -29,6 +34,7 @@ const (
 func openSnapshots(cfg Config) (*Source, error) {
 	cfg.ConnectionsMax = SnapshotsMax
 	cfg.Pool = ""
+	cfg.QueryTimeout = max(cfg.QueryTimeout, snapshotReadMax)
 	cfg.Sharing = nil // they stay open while nothing runs on them, so they must not count as busy
 	limit := strconv.Itoa(int(SnapshotIdleMax.Seconds()))
 	source, err := openWith(cfg, map[string]string{"wait_timeout": limit, "net_write_timeout": limit})
@@ -43,6 +49,8 @@ func openSnapshots(cfg Config) (*Source, error) {
 type Snapshot struct {
 	source *Source
 	conn   *sql.Conn
+
+	silenceMax time.Duration // the account's limit for a statement
 }
 
 // Snapshot begins a snapshot. The caller must call End or Close.
@@ -54,7 +62,7 @@ func (a *Account) Snapshot(ctx context.Context) (*Snapshot, error) {
 		return nil, a.wrap(ctx, err)
 	}
 
-	s := &Snapshot{source: a.snapshots, conn: conn}
+	s := &Snapshot{source: a.snapshots, conn: conn, silenceMax: a.queryTimeout}
 	_ = s.exec(ctx, "DO GET_LOCK(CONCAT('"+snapshotLock+"', CONNECTION_ID()), 0)") // Galera may refuse named locks
 	for _, statement := range []string{
 		"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ",
@@ -71,6 +79,8 @@ func (a *Account) Snapshot(ctx context.Context) (*Snapshot, error) {
 
 // Each is [Account.Each] on the snapshot's connection, for statements that read no table.
 func (s *Snapshot) Each(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error {
+	ctx, cancel := context.WithTimeout(ctx, s.silenceMax)
+	defer cancel()
 	return s.source.eachVia(ctx, s.conn, statement, args, take)
 }
 
@@ -89,10 +99,27 @@ type Lookup struct {
 // Find calls take with the selected cells of each row, until take returns false. MySQL then releases the table's
 // metadata lock, so that DDL need not wait. MariaDB keeps it until the snapshot ends, if it has a binary log.
 func (s *Snapshot) Find(ctx context.Context, l Lookup, take func([]mapping.Cell) bool) error {
-	if err := s.source.find(ctx, s.conn, l, take); err != nil {
+	bounded, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silence := time.AfterFunc(s.silenceMax, cancel)
+	defer silence.Stop()
+
+	err := s.source.find(bounded, s.conn, l, func(cells []mapping.Cell) bool {
+		silence.Reset(s.silenceMax)
+		return take(cells)
+	})
+	if err != nil {
 		return s.source.wrap(ctx, err)
 	}
 	return s.exec(ctx, "ROLLBACK TO SAVEPOINT unlocked")
+}
+
+// MayHoldUpDDL reports whether a session waits for the lock of a table, or the server does not respond. Without PROCESS, the account sees
+// no other session.
+func (a *Account) MayHoldUpDDL(ctx context.Context) (waits bool) {
+	const waiters = "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for table metadata lock' LIMIT 1"
+	err := a.Each(ctx, waiters, nil, func(map[string]string) { waits = true })
+	return waits || err != nil
 }
 
 // Find is [Snapshot.Find] for the present rows.
@@ -151,7 +178,17 @@ func (l Lookup) statement() string {
 	if l.Index != "" { // otherwise the values are those of a unique key, which the server always uses
 		from += " FORCE INDEX (" + quote(l.Index) + ")"
 	}
-	return "SELECT " + strings.Join(selected, ", ") + " FROM " + from + " WHERE " + anyOf(l.By, tuples) + " LIMIT " + strconv.Itoa(l.Limit)
+	return "SELECT " + strings.Join(selected, ", ") + " FROM " + from + " WHERE " + cmp.Or(amongIntegers("t.", l.By, tuples), anyOf(l.By, tuples)) +
+		" LIMIT " + strconv.Itoa(l.Limit)
+}
+
+// amongIntegers returns a condition with IN for the values of one integer column, or "" for other columns. A server may scan the whole
+// index, as after a large DELETE, and would then compare each row with each term of a disjunction.
+func amongIntegers(table string, columns []mapping.Column, tuples [][]string) string {
+	if len(columns) != 1 || columns[0].Kind != mapping.KindInteger {
+		return ""
+	}
+	return table + quote(columns[0].Name) + " IN (" + strings.Join(slices.Concat(tuples...), ", ") + ")"
 }
 
 // End ends the snapshot, and keeps its connection for the next one.
@@ -170,7 +207,7 @@ func (s *Snapshot) Close() {
 }
 
 func (s *Snapshot) exec(ctx context.Context, statement string) error {
-	bounded, cancel := context.WithTimeout(ctx, s.source.queryTimeout)
+	bounded, cancel := context.WithTimeout(ctx, s.silenceMax)
 	defer cancel()
 	_, err := s.conn.ExecContext(bounded, statement)
 	return s.source.wrap(ctx, err)

@@ -58,7 +58,8 @@
 // on, and so do the changes that follow it.
 //
 // The children of a changed parent are delivered in pages of 1,000, so that other changes do not wait for them. Waits and
-// barriers do wait for all pages.
+// barriers do wait for all pages. Parents with few children share a lookup. While the state has no room for further parents, the
+// rest of their bulk change waits in the binary log.
 //
 // # Failure
 //

@@ -22,7 +22,7 @@ import (
 // that no other change waits for them, and the next leader goes on where this one has stopped.
 
 const (
-	parentsPerLookup = 200
+	parentsPerLookup = 500
 	childrenPerPage  = 1_000
 
 	// All changes of the source wait while the session looks children up itself.
@@ -32,6 +32,10 @@ const (
 
 	// backlogPoll is the time between two looks at a mapping whose events are not delivered yet.
 	backlogPoll = 5 * time.Millisecond
+
+	// fanOutsStalledAfter is how long the session waits for room while no fan-out ends.
+	fanOutsStalledAfter = 5 * time.Second
+	causeFanOutsStalled = "more parents have changed than Quiesce can remember, and their children are delivered too slowly"
 )
 
 // family has changed parents of one kind.
@@ -75,6 +79,38 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 		}
 	}
 	return rows, later
+}
+
+// lacksRoomFor leaves the rest of a bulk change in the binary log until the state can hold some further parents. It returns true if the
+// fan-outs have stalled, because the changes of all other tables wait too.
+func (s *session) lacksRoomFor(ctx context.Context, parents int) bool {
+	for {
+		var room int
+		s.task.Log.View(func(state *fsm.State) { room = state.FanOutRoom() })
+		if room >= parents || room > s.fanOutRoom.last || s.fanOutRoom.grewAt.IsZero() {
+			s.fanOutRoom.grewAt = time.Now()
+		}
+		s.fanOutRoom.last = room
+
+		if room >= parents || pause.For(ctx, backlogPoll) != nil { // an ended session logs nothing
+			return false
+		}
+		if time.Since(s.fanOutRoom.grewAt) > fanOutsStalledAfter {
+			return true
+		}
+	}
+}
+
+// replaceParents adds needs for the mappings of some parents. A parent's change removes no row of its children.
+func replaceParents(needs map[string]binlog.Cause, parents []binlog.Key) map[string]binlog.Cause {
+	all := map[string]binlog.Cause{}
+	maps.Copy(all, needs)
+	for _, parent := range parents {
+		if cause := all[parent.Mapping]; cause.Text == "" || cause.Surplus {
+			all[parent.Mapping] = binlog.Cause{Text: causeFanOutsStalled, Cascade: true, KeepsRows: true}
+		}
+	}
+	return all
 }
 
 // familiesOf groups parents for their lookups. It leaves out those of an earlier revision, which a prepared transaction may have:
@@ -130,6 +166,7 @@ type fanOutWorker struct {
 
 	keyBytesMax int
 
+	together   int           // how many parents are expected to have no more children than fit into a page
 	last       string        // the parent that has had the last page, so that each gets its turn
 	retryAt    time.Time     // after a failure
 	retryAfter time.Duration // grows with each failure of a series
@@ -141,7 +178,8 @@ func (s *session) fanOut(ctx context.Context) {
 	var workers []*fanOutWorker
 	for _, name := range slices.Sorted(maps.Keys(s.rules)) {
 		if len(s.rules[name].Parents()) > 0 {
-			workers = append(workers, &fanOutWorker{reader: s.reader, name: name, rule: s.rules[name], keyBytesMax: s.assignment.keyBytesMax})
+			workers = append(workers, &fanOutWorker{reader: s.reader, name: name, rule: s.rules[name], keyBytesMax: s.assignment.keyBytesMax,
+				together: parentsPerLookup})
 		}
 	}
 	if len(workers) == 0 {
@@ -209,9 +247,9 @@ func (f *fanOutWorker) due() (due []fsm.FanOut, backlog int) {
 // advance fills one page from some fan-outs, delivers what it can without events, and logs the rest with the progress.
 func (f *fanOutWorker) advance(ctx context.Context, due []fsm.FanOut) error {
 	c := fsm.AdvanceFanOuts{Mapping: f.name, Revision: f.rule.Revision()}
-	for _, x := range due {
-		f.last = x.Parent
-		page, rows, err := f.read(ctx, x, childrenPerPage-len(c.Events))
+	for len(due) > 0 && len(c.Events) < childrenPerPage {
+		f.last = due[0].Parent // a parent whose lookup fails must not keep the others from their turn
+		pages, rows, err := f.read(ctx, due, childrenPerPage-len(c.Events))
 		if _, isInvalid := errors.AsType[*mapping.KeyError](err); isInvalid || errors.Is(err, mysql.ErrNoIndex) {
 			// No retry would find these children, so their keys would stay stale without a reconciliation.
 			c.Need = fitCause("a parent has changed, and " + err.Error())
@@ -221,9 +259,12 @@ func (f *fanOutWorker) advance(ctx context.Context, due []fsm.FanOut) error {
 			return err
 		}
 
-		c.Pages = append(c.Pages, page)
+		c.Pages = append(c.Pages, pages...)
 		c.Events = append(c.Events, rows...)
-		if page.To != "" {
+		due = due[len(pages):]
+		last := pages[len(pages)-1]
+		f.last = last.Parent
+		if last.To != "" || len(pages) > 1 { // the next lookup of several parents needs a whole page
 			break
 		}
 	}
@@ -233,7 +274,7 @@ func (f *fanOutWorker) advance(ctx context.Context, due []fsm.FanOut) error {
 		c.Events = f.task.Deliver(ctx, c.Events, 0)
 	}
 
-	c.LongKeys = fsm.HasLongKeys(c.Events)
+	c.LongKeys, c.VeryLongKeys = fsm.HasLongKeys(c.Events), fsm.HasVeryLongKeys(c.Events)
 	result, err := f.propose(ctx, c)
 	if err == nil && result.Refused() {
 		return fmt.Errorf("%w: %s", errNotLogged, result.Detail)
@@ -241,8 +282,58 @@ func (f *fanOutWorker) advance(ctx context.Context, due []fsm.FanOut) error {
 	return err
 }
 
-// read returns the next children of a parent.
-func (f *fanOutWorker) read(ctx context.Context, x fsm.FanOut, limit int) (page fsm.FanOutPage, rows []fsm.RowRef, err error) {
+// read returns all children of as many of the first fan-outs as fit into a page, or else the next children of the first one.
+func (f *fanOutWorker) read(ctx context.Context, due []fsm.FanOut, limit int) ([]fsm.FanOutPage, []fsm.RowRef, error) {
+	for {
+		query, pages := f.lookupOf(due[:min(len(due), f.together)])
+		if len(pages) < 2 {
+			page, rows, err := f.readPage(ctx, due[0], limit)
+			f.noteFill(len(rows), page.From != "")
+			return []fsm.FanOutPage{page}, rows, err
+		}
+
+		query.Limit = limit + 1
+		children, err := f.server.Children(ctx, f.name, f.rule, query, f.keyBytesMax)
+		if err == nil && children.Cursor != nil {
+			f.together = len(pages) / 2
+			continue
+		}
+
+		if err != nil { // fewer parents may take less time
+			f.together = len(pages) / 2
+			return nil, nil, err
+		}
+
+		f.noteFill(len(children.Keys), false)
+		return pages, rowsOf(children.Keys), nil
+	}
+}
+
+// lookupOf returns a query for the first fan-outs that are of one kind and have not begun their pass, and the pages that end them.
+func (f *fanOutWorker) lookupOf(due []fsm.FanOut) (query mysql.ChildQuery, pages []fsm.FanOutPage) {
+	for _, x := range due {
+		of, values := f.rule.ParentOf(x.Parent)
+		isOtherKind := query.Of != nil && of != query.Of
+		if of == nil || isOtherKind || x.Cursor != "" {
+			break
+		}
+
+		query.Of = of
+		query.Parents = append(query.Parents, values)
+		pages = append(pages, fsm.FanOutPage{Parent: x.Parent, Token: x.Token})
+	}
+	return query, pages
+}
+
+// noteFill lets the next lookup have more parents if twice the children of this one would fit into a page.
+func (f *fanOutWorker) noteFill(children int, isRest bool) {
+	if !isRest && children <= childrenPerPage/2 {
+		f.together = min(2*f.together, parentsPerLookup)
+	}
+}
+
+// readPage returns the next children of a parent.
+func (f *fanOutWorker) readPage(ctx context.Context, x fsm.FanOut, limit int) (page fsm.FanOutPage, rows []fsm.RowRef, err error) {
 	of, values := f.rule.ParentOf(x.Parent)
 	if of == nil {
 		return page, nil, &mapping.KeyError{Part: -1, Reason: "names no parent of the mapping"}
@@ -257,11 +348,14 @@ func (f *fanOutWorker) read(ctx context.Context, x fsm.FanOut, limit int) (page 
 		cursor, _ := json.Marshal(children.Cursor) // it has only texts
 		page.To = string(cursor)
 	}
+	return page, rowsOf(children.Keys), err
+}
 
-	for _, key := range children.Keys {
+func rowsOf(keys []binlog.Key) (rows []fsm.RowRef) {
+	for _, key := range keys {
 		rows = append(rows, fsm.RowRef{Mapping: key.Mapping, PK: key.Key})
 	}
-	return page, rows, err
+	return rows
 }
 
 // report puts the next step off after a failure, and logs the first one of a series.

@@ -34,6 +34,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		c.Held = append(c.Held, fsm.Held{XID: h.XID, Rows: s.rows(h.Keys), Whole: h.Whole})
 	}
 	c.LongKeys = fsm.HasLongKeys(c.Events) || slices.ContainsFunc(c.Held, func(h fsm.Held) bool { return fsm.HasLongKeys(h.Rows) })
+	c.VeryLongKeys = fsm.HasVeryLongKeys(c.Events)
 
 	var created map[mapping.TableName]string
 	if len(identify) > 0 {

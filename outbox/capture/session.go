@@ -47,6 +47,10 @@ type session struct {
 	ends []end // of the log, oldest first; see asOf
 
 	lookupsAfter time.Time // until then, children are left to the fan-outs because a lookup has failed
+	fanOutRoom   struct {
+		last   int
+		grewAt time.Time // or when it last sufficed
+	}
 }
 
 func (r *reader) session(ctx context.Context, assigned assignment) (err error) {
@@ -300,14 +304,19 @@ func (s *session) processBatch(ctx context.Context) error {
 	// Deliver directly where that is possible. The keys that remain in the batch become events or fan-outs.
 	var parents []binlog.Key
 	b.Keys, parents = s.lookUpChildren(ctx, b.Keys)
-	b.Keys = append(s.deliver(ctx, b), parents...)
+	b.Keys = s.deliver(ctx, b)
+	if len(parents) > 0 && s.lacksRoomFor(ctx, len(parents)) {
+		needs = replaceParents(needs, parents)
+		parents = nil
+	}
+	b.Keys = append(b.Keys, parents...)
 	s.awaitDeliveries(ctx, b.Keys)
 	if err := s.checkAssignmentIfNotified(); err != nil { // the delivery may have read the keys by a new revision
 		return err
 	}
 
 	// Events, needs and the position share one command, so a leader that dies here loses nothing (C1).
-	if hasChanges(b) || s.positionDue(b) || s.removedAreDue() {
+	if hasChanges(b) || len(needs) > 0 || s.positionDue(b) || s.removedAreDue() {
 		if err := s.log(ctx, b, needs, identify); err != nil {
 			return err
 		}

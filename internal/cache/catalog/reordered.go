@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -18,7 +19,13 @@ func (c *TableChecks) mayHaveMisread(name string, spec mapping.Spec, was, is []m
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	isFirstCheck := c.seen[name].Checked.IsZero()
-	return spec.Way == mapping.WayBinlog && isFirstCheck && !slices.Equal(sharedColumns(was, is), sharedColumns(is, was))
+	isReordered := !slices.Equal(sharedColumns(was, is), sharedColumns(is, was))
+	hasMoved := func(name string) bool { return placeOf(name, was) != placeOf(name, is) }
+	return spec.Way == mapping.WayBinlog && isFirstCheck && isReordered && slices.ContainsFunc(slices.Concat(spec.PrimaryKey, spec.KeyColumns), hasMoved)
+}
+
+func placeOf(name string, columns []mapping.Column) int {
+	return slices.IndexFunc(columns, func(c mapping.Column) bool { return c.Table == "" && strings.EqualFold(c.Name, name) })
 }
 
 // sharedColumns returns the names of the own table's columns that another description has too, in their order.

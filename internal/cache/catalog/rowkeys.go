@@ -60,11 +60,11 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	}
 
 	// A row that could not have a key before its change has none in Redis either.
-	oldKey, oldErr := namedKey{"old_key", e.Old}.canonical(rule)
+	oldKey, oldErr := m.canonical(rule, namedKey{"old_key", e.Old})
 	if _, hadNoKey := errors.AsType[*mapping.UnkeyedError](oldErr); hadNoKey {
 		oldErr = nil
 	}
-	newKey, newErr := now.canonical(rule)
+	newKey, newErr := m.canonical(rule, now)
 
 	// A malformed key discredits the whole event, whereas a row that has lost its key still needs its former key invalidated.
 	err = cmp.Or(oldErr, newErr)
@@ -100,14 +100,18 @@ type namedKey struct {
 }
 
 // canonical returns "" if there is no key, or it has a NULL.
-func (k namedKey) canonical(rule *mapping.Mapping) (string, error) {
+func (m Mappings) canonical(rule *mapping.Mapping, k namedKey) (string, error) {
 	if len(k.raw) == 0 {
 		return "", nil
 	}
 	k.raw = mapping.ActiveParts(rule, k.raw)
 	tuple, err := rule.Tuple(k.raw)
-	if tuple != nil && len(rule.EventKey(tuple)) > fsm.LongPKBytesMax {
-		err = &mapping.KeyError{Part: -1, Reason: fmt.Sprintf("has values that need more than %d bytes in an event", fsm.LongPKBytesMax)}
+
+	// Nearly all keys suit every level, which takes some time to find out.
+	if tuple != nil && rule.WhyNoEvent(rule.EventKey(tuple), fsm.LongPKBytesMax) != "" {
+		if why := rule.WhyNoEvent(rule.EventKey(tuple), max(fsm.LongPKBytesMax, fsm.PKBytesMaxAt(levelOf(m.log)))); why != "" {
+			err = &mapping.KeyError{Part: -1, Reason: why}
+		}
 	}
 
 	if err != nil {
@@ -140,7 +144,7 @@ func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMes
 	if rule.Loose() && len(key) > 0 && len(key) < len(rule.KeyColumns()) {
 		return m.completeKey(ctx, m.rowsOf(record), rule, key)
 	}
-	return namedKey{"pk", key}.canonical(rule)
+	return m.canonical(rule, namedKey{"pk", key})
 }
 
 // completeKey returns the key of which a person has given only some columns: the primary key, and then the others come from the
@@ -154,11 +158,11 @@ func (m Mappings) completeKey(ctx context.Context, source shard.Rows, rule *mapp
 		}
 	}
 	if placed != len(given) || placed != len(rule.Spec().PrimaryKey) || source == nil {
-		return namedKey{"pk", withNulls(rule, given)}.canonical(rule)
+		return m.canonical(rule, namedKey{"pk", withNulls(rule, given)})
 	}
 	tuple, err := rule.Tuple(key)
 	if err != nil || tuple == nil {
-		return namedKey{"pk", withNulls(rule, given)}.canonical(rule)
+		return m.canonical(rule, namedKey{"pk", withNulls(rule, given)})
 	}
 	row, err := shard.ReadRow(ctx, source, rule.KeysOnly(), tuple)
 	if row != nil && row.Key != nil {

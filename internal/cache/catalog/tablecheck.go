@@ -301,7 +301,7 @@ func storedAfter(record fsm.Mapping, followed mapping.Followed) (columns []byte,
 		inactive = record.Inactive
 	}
 
-	// The state ignores a declaration that equals the record byte for byte. With this line break, none does, so each is an answer.
+	// The state ignores a declaration that equals the record byte for byte. With this line break, a confirmation never does.
 	if strings.HasPrefix(inactive, mapping.CodeRespelled) {
 		columns = append(columns, '\n')
 	}
@@ -309,8 +309,10 @@ func storedAfter(record fsm.Mapping, followed mapping.Followed) (columns []byte,
 }
 
 // level returns the level of the log that all nodes can follow.
-func (c *TableChecks) level() int {
-	if level := leader.LevelOf(c.log); level != nil {
+func (c *TableChecks) level() int { return levelOf(c.log) }
+
+func levelOf(log leader.Store) int {
+	if level := leader.LevelOf(log); level != nil {
 		return level()
 	}
 	return fsm.Level

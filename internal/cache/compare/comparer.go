@@ -164,11 +164,15 @@ func (c *Comparer) examineRow(ctx context.Context, one cachedRow) error {
 	if result.Differs() {
 		result.Ref = c.Ref(one.row.Key)
 	}
-	if size := len(result.Ref.PK); size > fsm.PKBytesMax && size > c.KeyBytesMax {
+	if !c.fitsEvent(result.Ref) {
 		result = Result{Verdict: mapping.NotComparable, Why: "its key columns are too long for an event"}
 	}
 	*one.result = result
 	return nil
+}
+
+func (c *Comparer) fitsEvent(row fsm.RowRef) bool {
+	return c.Mapping.WhyNoEvent(row.PK, max(c.KeyBytesMax, fsm.PKBytesMax)) == ""
 }
 
 // twinResult returns the result for a row in several shards. Nobody can say which of them its key should have.

@@ -65,8 +65,7 @@ func (c *Comparer) RowsOf(ctx context.Context, keys []string) (found []RowOfKey,
 			return nil, err
 		}
 		for _, s := range batch {
-			fitsEvent := len(s.Ref.PK) <= max(c.KeyBytesMax, fsm.PKBytesMax)
-			if row := rows[s.Ref.PK]; fitsEvent && !c.IsOrphan(s.Key, row) && row.PK != nil {
+			if row := rows[s.Ref.PK]; c.fitsEvent(s.Ref) && !c.IsOrphan(s.Key, row) && row.PK != nil {
 				found = append(found, RowOfKey{Ref: s.Ref, Row: row})
 			}
 		}

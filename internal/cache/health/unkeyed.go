@@ -39,7 +39,10 @@ func (t *Task) observeUnkeyed(f *Facts) {
 	change, _ := stored.(unkeyedChange)
 
 	isCompared := m.Compared != nil && m.Compared.Reconciliation > change.token
-	if m.Revision <= change.token && !isCompared && !f.Spots.SeenSince.After(change.at) {
+	isSeen := isCompared || f.Spots.SeenSince.After(change.at)
+
+	// An application may have stored a key for the row, which no comparison finds.
+	if m.Revision <= change.token && (!isSeen || f.Spec.Mode == mapping.Invalidate) {
 		f.unkeyed = change.UnkeyedRow
 	}
 }

@@ -1,0 +1,79 @@
+package mapping
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// The application chooses the keys of an adopted cache, so a text in them may be as long as an index allows, and a date may be zero. The
+// nodes of level 9 cannot read the events of such keys, even if they are short.
+
+const (
+	adoptedTextRunesMax = 3_072
+	// level9KeyBytesMax is the length of the longest event key that those nodes accept.
+	level9KeyBytesMax = 1_280
+
+	zeroDate = "0000-00-00"
+)
+
+// isZeroDate reports whether a value is the zero date as the server prints it for the column.
+func (c *keyColumn) isZeroDate(value string) bool {
+	isDate := c.class == keyDate || c.class == keyDateTime
+	return isDate && strings.HasPrefix(value, zeroDate) && value == zeroDate+c.examplePart()[len(zeroDate):]
+}
+
+// WhyNoEvent returns why nodes that accept event keys of a given length cannot take one, or "".
+func (m *Mapping) WhyNoEvent(key string, bytesMax int) string {
+	if len(key) > bytesMax {
+		return fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), bytesMax)
+	}
+	isOrdinary := len(key) <= keyTextRunesMax && !strings.Contains(key, zeroDate)
+	if isOrdinary || bytesMax > level9KeyBytesMax {
+		return ""
+	}
+
+	tuple, _ := DecodeKey(key) // an invalid key has no parts
+	for i, part := range tuple[:min(len(tuple), len(m.keyColumns))] {
+		c := &m.keyColumns[i]
+		isLong := c.class == keyText && utf8.RuneCountInString(part) > keyTextRunesMax
+		if isLong || c.isZeroDate(part) {
+			return fmt.Sprintf("key column %s has a zero date or more than %d characters, which needs a finished upgrade", c.Name, keyTextRunesMax)
+		}
+	}
+	return ""
+}
+
+// UsableEventKeys returns events for the keys that a row has although no single event can name them all. Columns may fit alone, but not
+// together.
+func (m *Mapping) UsableEventKeys(cells []Cell, bytesMax int) (keys []string) {
+	if !m.partial {
+		return nil
+	}
+
+	var tuples [][]string
+	add := func(tuple []string) {
+		if tuple != nil && m.WhyNoEvent(m.EventKey(tuple), bytesMax) == "" {
+			tuples = append(tuples, tuple)
+			keys = append(keys, m.EventKey(tuple))
+		}
+	}
+
+	add(m.UsableRowKey(cells))
+	for i := range m.templates {
+		t := &m.templates[i]
+		if slices.ContainsFunc(tuples, t.fits) {
+			continue
+		}
+
+		own := slices.Clone(cells)
+		for column := range own {
+			own[column].Null = own[column].Null || !slices.Contains(t.parts, column)
+		}
+		if tuple, _ := m.RowKey(own); tuple != nil && t.fits(tuple) {
+			add(tuple)
+		}
+	}
+	return keys
+}
