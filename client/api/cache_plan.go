@@ -55,6 +55,8 @@ type CacheRequest struct {
 
 	Keep               []string `json:"keep,omitempty" doc:"In mode invalidate: keys without a row that are not cached rows, where a star stands for any text. They are added to those that the cache has. An empty pattern drops those first"`
 	InvalidateExisting bool     `json:"invalidate_existing,omitempty" doc:"With adopt: when the cache gets a template, invalidate the keys of all rows once, unless a comparison shows them to be correct"`
+
+	ConfirmKeyForm bool `json:"confirm_key_form,omitempty" doc:"A person confirms that the application uses the form that a migration has given the keys of an adopted cache"`
 }
 
 // CachePlan describes what a [CacheRequest] would do.
@@ -78,6 +80,9 @@ type CachePlan struct {
 	KeyForms    []KeyForm `json:"key_forms,omitempty" doc:"The keys that the cache can have, so that several plans can be compared"`
 
 	InvalidatesExisting bool `json:"invalidates_existing,omitempty" doc:"Although it adopts, the keys of all rows would be invalidated once, unless a comparison shows them to be correct"`
+
+	AsksKeyForm     bool `json:"asks_key_form,omitempty" doc:"A migration has given the keys another form, and barriers would stay false without confirm_key_form"`
+	ConfirmsKeyForm bool `json:"confirms_key_form,omitempty" doc:"The request has confirm_key_form"`
 
 	PrefixUnknown bool `json:"prefix_unknown,omitempty" doc:"A short scan could not show that Redis has no key of this form, so the cache would not own them"`
 

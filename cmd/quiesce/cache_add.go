@@ -30,7 +30,7 @@ type cacheAsked struct {
 	ttl                                                time.Duration
 	ownsPrefix, noSchedule, dryRun, force, typed       bool
 	overwrite, noRefill, adopt, takeOver, yes          bool
-	literalPrefixes                                    bool
+	literalPrefixes, confirmKeyForm                    bool
 
 	given func(flag string) bool
 }
@@ -110,6 +110,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringSliceVar(&asked.ignoreChanges, "ignore-changes", nil, "in mode invalidate: "+ignoreChangesUsage)
 	flags.BoolVar(&asked.literalPrefixes, "literal-prefixes", false, literalPrefixesUsage)
 	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
+	flags.BoolVar(&asked.confirmKeyForm, "confirm-key-form", false, "confirm that your application uses the form that a migration has given an adopted cache's keys")
 	flags.StringArrayVar(&asked.renamed, "renamed", nil, "a column that was renamed, as OLD=NEW or TABLE.OLD=NEW; values keep the old name; can be repeated")
 	return cmd
 }
@@ -175,7 +176,7 @@ func (a *addition) run(ctx context.Context, name string) error {
 		fmt.Fprintln(a.out, "\nnothing was changed; run the same command without --dry-run to apply this plan")
 		return nil
 	}
-	if a.asked.noRefill && !a.asked.takeOver && a.isComplete(ctx) {
+	if a.asked.noRefill && !a.asked.takeOver && !a.asked.confirmKeyForm && a.isComplete(ctx) {
 		a.step("mapping", "%s is unchanged and was filled before; quiesce cache status %[1]s says whether it is in step", a.name)
 		return nil
 	}
@@ -280,6 +281,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 		r.SkipTables = []string{""}
 	}
 	r.LiteralPrefixes = asked.literalPrefixes
+	r.ConfirmKeyForm = asked.confirmKeyForm
 	r.Keep = asked.keep
 	r.IgnoreChanges = asked.ignoreChanges
 	if asked.given("ignore-changes") && len(asked.ignoreChanges) == 0 {
@@ -511,7 +513,7 @@ func (a *addition) put(ctx context.Context, force bool) error {
 	var put api.MappingVersion
 	request := api.CacheRequest{Spec: a.plan.Spec, Revision: &a.plan.Revision, OwnsPrefix: &a.spec.OwnsPrefix,
 		NoSchedule: a.asked.noSchedule, Force: force, Overwrite: a.asked.overwrite, Refill: true, Adopt: a.asked.adopt,
-		TakeOver: a.asked.takeOver, Exclude: a.plan.Excluded, LiteralPrefixes: a.asked.literalPrefixes}
+		TakeOver: a.asked.takeOver, Exclude: a.plan.Excluded, LiteralPrefixes: a.asked.literalPrefixes, ConfirmKeyForm: a.asked.confirmKeyForm}
 	if a.entry != nil {
 		request.Whole = true
 		request.InvalidateExisting = a.plan.InvalidatesExisting

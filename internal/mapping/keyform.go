@@ -11,7 +11,7 @@ import (
 
 // A migration changes a table, and not the code with which an application builds its keys. If a column of a template goes from
 // VARCHAR to VARBINARY, Quiesce invalidates pages:616263, while the application may go on with pages:abc. Only a person knows which
-// form it uses now. So an adopted cache remembers the types for which its templates were declared, until it is declared again.
+// form it uses now. So an adopted cache remembers the types for which its templates were declared, until a person confirms the new form.
 
 // declaredType is the type that a column of a template had when the cache was declared.
 type declaredType struct {
@@ -84,6 +84,31 @@ func (s Spec) KeepKeyForms(was []Column, next Followed, level int) Followed {
 		next.KeepsKeys = false
 	}
 	return next
+}
+
+// WithDeclaredTypes returns the columns for a new declaration of an adopted cache. A template that it repeats keeps the types for which it
+// was first declared, because a pipeline that applies the same file again knows nothing of a migration.
+func (s Spec) WithDeclaredTypes(former Spec, stored, now []Column) []Column {
+	sameTable := former.TableName() == s.TableName() && former.Source == s.Source
+	if !sameTable || len(now) == 0 {
+		return now
+	}
+
+	var repeated []string
+	for _, text := range s.Templates() {
+		if slices.Contains(former.Templates(), text) {
+			repeated = append(repeated, TemplateColumns(text, s.keyColumns())...)
+		}
+	}
+
+	kept := slices.DeleteFunc(declaredTypes(stored), func(d declaredType) bool { return !slices.Contains(repeated, d.Name) })
+	if len(kept) == 0 {
+		return now
+	}
+	encoded, _ := json.Marshal(kept) // it has only texts
+	marked := slices.Clone(now)
+	marked[0].Declared = string(encoded)
+	return marked
 }
 
 // outdatedTypes returns the declared types of the templates' columns that the present columns no longer stand for.
@@ -230,6 +255,8 @@ func exampleParts(was, now Column, spelled spelling) (before, after string) {
 		return was.examplePart(), "0" + was.examplePart()
 	case now.takesAnyText():
 		return was.examplePart(), was.examplePart()
+	case was.takesAnyText() && was.Length == uuidDigits && now.Base() == "uuid":
+		return uuidHex, exampleUUID
 	case was.takesAnyText():
 		return now.looseExamplePart(), now.examplePart()
 	}

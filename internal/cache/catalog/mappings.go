@@ -96,7 +96,7 @@ func (m Mappings) Check(ctx context.Context, name string, raw []byte) (Checked, 
 	if err != nil {
 		return Checked{}, fmt.Errorf("specification of mapping %s: %w", name, err)
 	}
-	checked := Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.TableName().String(), Columns: columns,
+	checked := Checked{Spec: one, Source: spec.Source, Target: spec.Target, Table: spec.TableName().String(), Columns: m.withOpenQuestion(name, spec, one, columns),
 		Succession: m.succession(name, found.Mapping)}
 	checked.require(found.Mapping.MinLevel())
 	if spec.Sharded {

@@ -21,11 +21,7 @@ func Respelling(m fsm.Mapping) (mapping.Respelling, bool) {
 
 // respelled returns the finding for such a cache. Its command only shows the cache, because a script must not answer for a person.
 func (f *Facts) respelled() *finding {
-	confirm := "run " + f.addCommand()
-	if f.Mapping.File != "" {
-		confirm = "apply the cache's file again"
-	}
-
+	confirm := "run " + f.addCommand() + " --confirm-key-form"
 	otherwise := "change the table back, and " + confirm
 	switch change, knowsTypes := Respelling(f.Mapping); {
 	case change.Placeholder != "":

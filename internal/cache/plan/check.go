@@ -192,8 +192,14 @@ func (d *checking) noteChanges() {
 	if len(d.plan.Notes) == 0 && !d.keepsSpec() {
 		d.note("changes", "the options of its columns or embedded tables")
 	}
-	if d.confirmsRespelling() {
-		d.note("warning", "%s; by going on, you confirm that your application uses the new form", d.record.Inactive)
+	switch {
+	case !d.keepsRespelledTemplate():
+	case d.plan.ConfirmsKeyForm:
+		d.note("warning", "%s; you confirm that your application uses the new form", d.record.Inactive)
+	default:
+		d.plan.AsksKeyForm = true
+		d.note("warning", "%s; its barriers stay false until a person confirms that the application uses the new form: "+
+			"quiesce cache add %s --confirm-key-form", d.record.Inactive, d.name)
 	}
 	if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
 		d.note("changes", "%s", former)
@@ -201,8 +207,8 @@ func (d *checking) noteChanges() {
 	d.plan.Notes = append(d.plan.Notes, others...)
 }
 
-// confirmsRespelling reports whether the request keeps a template whose keys a migration has given another form.
-func (d *checking) confirmsRespelling() bool {
+// keepsRespelledTemplate reports whether the request keeps a template whose keys a migration has given another form.
+func (d *checking) keepsRespelledTemplate() bool {
 	change, knowsTemplate := health.Respelling(d.record)
 	return health.IsRespelled(d.record) && (!knowsTemplate || slices.Contains(d.spec.Templates(), change.Template))
 }

@@ -34,6 +34,10 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		return fsm.PutCache{}, err
 	}
 
+	if plan.ConfirmsKeyForm {
+		checked.Columns = catalog.Confirmed(checked.Columns)
+	}
+
 	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
 		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision, Succession: checked.Succession}}

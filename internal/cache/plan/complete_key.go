@@ -91,7 +91,8 @@ func (d *draft) chooseKey() {
 	}
 
 	// The cluster has derived the fold from a collation that a migration may have removed since.
-	if d.spec.Mode == mapping.Invalidate && keepsFold && d.record.Inactive != "" {
+	isMigrated := d.record.Inactive != "" || (d.inheritsFold && d.record.Changed != "")
+	if keepsFold && isMigrated {
 		unfolded := d.spec
 		unfolded.Fold = ""
 		if _, err := Keys(unfolded, d.table); err == nil {

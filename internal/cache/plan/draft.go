@@ -35,6 +35,7 @@ type draft struct {
 	outlivesColumns  bool // it is written once, and may exclude a column before or after its time
 	isConfirmed      bool // the caller has seen its plan
 	repeatsOwnership bool // ownsPrefix only repeats the result of that plan, so false is no declaration
+	inheritsFold     bool // only the present cache can have given it a fold
 	skipsIfSame      bool // the servers are not examined for a cache that is as declared
 
 	typed, adopt, overwrite, force, takeOver, refill, noSchedule, noRows, schemaOnly, literalPrefixes, invalidateExisting bool // see api.CacheRequest

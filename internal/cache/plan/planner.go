@@ -85,7 +85,9 @@ func (p *Planner) declare(ctx context.Context, name string, asked api.CacheReque
 	if d.record.Name != "" {
 		d.old = new(mapping.SpecOf(d.record.Spec))
 	}
-	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision, File: asked.File, SchemaOnly: asked.SchemaOnly}
+	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision, File: asked.File, SchemaOnly: asked.SchemaOnly,
+		ConfirmsKeyForm: asked.ConfirmKeyForm}
+	d.inheritsFold = len(asked.Spec) == 0
 
 	if err := (&stating{Planner: p, draft: d, asked: asked, permit: permit}).state(ctx); err != nil {
 		return d, err
