@@ -72,6 +72,7 @@ type Cache struct {
 	Reason       string      `json:"reason,omitempty" doc:"Why it is not in step, as a code that programs can rely on, such as way_broken. Later versions may add codes"`
 	Why          string      `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
 	Next         string      `json:"next,omitempty" doc:"The command that helps; absent if waiting does"`
+	Warning      string      `json:"warning,omitempty" doc:"A limit that it is about to reach"`
 	Note         string      `json:"note,omitempty" doc:"What else a person should know about its Redis, such as a command that the account may not use"`
 	Routine      bool        `json:"routine,omitempty" doc:"With target_silent and source_silent: no fault is known, and the leader may only not have asked the server again yet"`
 

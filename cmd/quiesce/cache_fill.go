@@ -97,6 +97,9 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		a.showSample()
 	}
 	writeNotComparable(a.out, last.NotComparable, a.spec)
+	if end.Cache.Warning != "" {
+		a.step("warning", "%s", end.Cache.Warning)
+	}
 	if end.Cache.State == api.CacheDifferent || keepsOrphans(end.Cache) {
 		a.step("warning", "%s: %s", end.Cache.Why, end.Cache.Next)
 	}

@@ -209,7 +209,7 @@ func writeUnseen(w io.Writer, caches []api.Cache) {
 	concerned := map[string][]string{}
 	for _, cache := range caches {
 		unseen := strings.Replace(cache.Unseen, "quiesce cache repair "+cache.Name, anyRepair, 1)
-		for _, note := range append(strings.Split(unseen, "; "), cache.Note) {
+		for _, note := range append(strings.Split(unseen, "; "), cache.Warning, cache.Note) {
 			if concerned[note] == nil && note != "" {
 				notes = append(notes, note)
 			}

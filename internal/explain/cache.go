@@ -39,8 +39,10 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	if c.HeldBy != "" && c.Reason != api.CacheNotSettled {
 		w.Children = append(w.Children, api.Why{Text: sentence("Later changes wait for " + c.HeldBy)})
 	}
-	if c.Note != "" {
-		w.Children = append(w.Children, api.Why{Text: sentence(c.Note)})
+	for _, remark := range []string{c.Warning, c.Note} {
+		if remark != "" {
+			w.Children = append(w.Children, api.Why{Text: sentence(remark)})
+		}
 	}
 	if c.Unseen != "" {
 		w.Children = append(w.Children, api.Why{Text: sentence("The checks do not cover everything: " + c.Unseen)})

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
+	"time"
 )
 
 // ErrSpelling means that a row of a list has a key that differs from the list's, although the server takes both for equal. It
@@ -26,6 +28,8 @@ type List struct {
 	spec     ListSpec
 	encoding Encoding
 	number   int // among the lists of its mapping
+
+	nearMaxAt atomic.Int64 // when it last had nine tenths of Max, in Unix seconds
 }
 
 // Spec returns the list's specification.
@@ -33,6 +37,16 @@ func (l *List) Spec() ListSpec { return l.spec }
 
 // Lists returns the lists of the value. The cell of each follows those of [Mapping.Selected].
 func (m *Mapping) Lists() []*List { return m.lists }
+
+// ListWarning returns a sentence if a list that was rendered since a time has nearly had too many rows, or "".
+func (m *Mapping) ListWarning(since time.Time) string {
+	for _, l := range m.lists {
+		if l.nearMaxAt.Load() >= since.Unix() {
+			return fmt.Sprintf("a key has nearly %d rows of %s, and is removed if it gets more; raise %s.max, or set a limit", l.Max, l.spec.Table, l.spec.Field)
+		}
+	}
+	return ""
+}
 
 // IsGroup reports whether a row of the mapping is a group of rows of its table. Its primary key is then that of the group.
 func (m *Mapping) IsGroup() bool { return m.spec.Group != nil }
@@ -184,6 +198,9 @@ func (l *List) Attach(row *Row, rows []Row) {
 func (l *List) render(key []string, rows []Row) ([]byte, error) {
 	if len(rows) > l.Max {
 		return nil, fmt.Errorf("%w: more than %d rows of %s have this key: raise %s.max, or set a limit", ErrUnrenderable, l.Max, l.spec.Table, l.spec.Field)
+	}
+	if l.Limit == 0 && 10*len(rows) >= 9*l.Max {
+		l.nearMaxAt.Store(time.Now().Unix())
 	}
 	for i := range rows {
 		if !slices.Equal(rows[i].Key, key) {

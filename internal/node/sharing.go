@@ -1,13 +1,19 @@
 package node
 
 import (
+	"time"
+
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/cache/claim"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
+
+// listWarningLasts bridges the time between two daily reconciliations.
+const listWarningLasts = 28 * time.Hour
 
 // sharing has the watchers that know who else uses the servers of a cache.
 type sharing struct {
@@ -16,6 +22,7 @@ type sharing struct {
 	targets map[string]*rediscache.Target
 
 	configFile string
+	compiled   *mapping.Cache // with which deliveries and reconciliations render values
 }
 
 // observe adds their reports to the facts of a cache.
@@ -27,6 +34,12 @@ func (s sharing) observe(f *health.Facts) {
 	if target := s.targets[m.Target]; target != nil {
 		f.Denied.ScriptExists, f.Denied.NoTouch = target.Denied()
 		f.MayEvict = target.MayEvict()
+	}
+
+	if len(f.Spec.Lists()) > 0 {
+		if rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns); err == nil {
+			f.Warning = rule.ListWarning(time.Now().Add(-listWarningLasts))
+		}
 	}
 
 	account := reach.OutboxAccount

@@ -256,7 +256,7 @@ func (w *wiring) openHealth() {
 		FenceFault: w.readers.relays.FenceFault,
 		PrefixNote: w.queryCaches.Note,
 		Logger:     w.logger,
-		Shared:     sharing{w.claims, w.prober, w.servers.targets, w.servers.cfg.File}.observe,
+		Shared:     sharing{w.claims, w.prober, w.servers.targets, w.servers.cfg.File, w.compiled}.observe,
 		Horizon:    func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(w.repeats.Report(m, now)) },
 		Delivered:  func(mapping string) uint64 { return w.delivery.Share(mapping).Delivered },
 		Rows:       func(m fsm.Mapping) health.Rows { return w.rowsOf(m, w.delivery.Share(m.Name)) },

@@ -54,7 +54,7 @@ func NeedsAttention(ctx context.Context, call Call) (Attention, error) {
 	}
 
 	// Any stranger can send an unknown token, so that is listed, but raises no alarm.
-	alarms := len(all)
+	alarms := len(all) - found.warnings
 	if slices.ContainsFunc(cluster.OutdatedTokens, func(t api.OutdatedToken) bool { return t.Unknown }) {
 		alarms--
 	}
@@ -67,6 +67,7 @@ type concerns struct {
 	limit    int
 	concerns []concern
 	more     int      // beyond the limit
+	warnings int      // concerns about caches that are still in step
 	asking   []string // the caches whose own concern has the question of their reconciliation
 
 	caches, services string // how many of them are well; empty if that is unknown
@@ -135,7 +136,18 @@ func (c *concerns) addCaches() {
 	for _, group := range alike {
 		c.addAlike(group)
 	}
+	c.addWarnings(found.Caches)
 	c.caches = share(right, len(found.Caches), false)
+}
+
+func (c *concerns) addWarnings(caches []api.Cache) {
+	const namedMax = 3
+	for _, cache := range caches {
+		isWarned := cache.State == api.CacheInStep && cache.Warning != ""
+		if isWarned && c.warnings < namedMax && len(c.concerns) < c.limit && c.add(false, "cache", "name", cache.Name) != nil {
+			c.warnings++
+		}
+	}
 }
 
 // addAlike explains only the first of many caches with the same cause, so that they do not hide other concerns.

@@ -28,6 +28,7 @@ func (f *Facts) evidence() api.Cache {
 		Compared:     f.lastComparison(),
 		Unseen:       f.unseen(),
 		TargetFull:   f.awaitsMemory(),
+		Warning:      f.Warning,
 		Note:         strings.Join(f.notes(), "; "),
 	}
 

@@ -33,6 +33,7 @@ type Facts struct {
 	Claim          Claim
 	OtherServers   string // which nodes mean another source or target by the same name, if any do
 	LacksAccount   string // which account of its way the leader lacks although other nodes have it, if any
+	Warning        string // see api.Cache
 	Denied         Denied
 	ConfigFile     string      // the path of this node's configuration, if it has one
 	MayEvict       bool        // changes add keys to the target even if it is full
