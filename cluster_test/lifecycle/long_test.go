@@ -22,7 +22,7 @@ var (
 	steps = flag.Int("random", 0, "play this many random events instead of the cases")
 	seed  = flag.Uint64("seed", rand.Uint64N(1e9), "of the random events")
 
-	nodesOf   = flag.String("nodes-of", "", "the commit whose nodes the tests of barriers, the busy tables and the sites use")
+	nodesOf   = flag.String("nodes-of", "", "the commit whose nodes the tests of barriers, the busy tables, the sites and the limits use")
 	ownAtOnce = flag.Int("own-at-once", 1, "how many cases of one way may have servers of their own")
 	lowerCase = flag.Bool("lower-case", false, "play the random events with lower_case_table_names=1, which needs MariaDB")
 )
@@ -101,7 +101,7 @@ func TestLong_CacheIsNeverSilentlyWrong(t *testing.T) {
 func allCases() []trial {
 	return slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(), serverCases(),
 		cascadeCases(), logCases(), topologyCases(), sharedRedisCases(), sharedMySQLCases(), shardCases(), copyCases(), adviceCases(),
-		incidentCases(), outboxIncidentCases())
+		incidentCases(), outboxIncidentCases(), limitTrials())
 }
 
 func TestAdvice_IsFollowedForEveryReason(t *testing.T) {
