@@ -66,7 +66,6 @@ type snapshot struct {
 	servedAt  time.Time // from when pinnedMax counts
 	servesTo  time.Time // how long it may serve that transaction
 
-	account  *mysql.Account
 	askAfter time.Time // when it has to ask whether DDL waits
 
 	recent map[tableName]*recentRows
@@ -212,7 +211,7 @@ func (s *snapshot) whyStop(ctx context.Context) error {
 
 	// All statements on a table queue up behind a waiting ALTER TABLE, which is worse than a reconciliation.
 	s.askAfter = now.Add(lockedMax)
-	if s.account.MayHoldUpDDL(ctx) {
+	if s.MayHoldUpDDL(ctx) {
 		return errDDLWaits
 	}
 	return nil
@@ -244,7 +243,7 @@ func (s *Stream) takeSnapshot(ctx context.Context) (*snapshot, error) {
 		return nil, err
 	}
 
-	next := &snapshot{Snapshot: opened, account: s.server.account, expires: time.Now().Add(snapshotAgeMax), recent: map[tableName]*recentRows{}}
+	next := &snapshot{Snapshot: opened, expires: time.Now().Add(snapshotAgeMax), recent: map[tableName]*recentRows{}}
 	// Ask for the end after the snapshot is open. With an earlier offset, it could serve a cascade whose deleted rows it no longer has.
 	if next.after, err = s.head.endVia(ctx, opened); err != nil {
 		opened.Close()

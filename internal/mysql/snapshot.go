@@ -50,7 +50,8 @@ type Snapshot struct {
 	source *Source
 	conn   *sql.Conn
 
-	silenceMax time.Duration // the account's limit for a statement
+	account *Account // its time limit applies to each pause of the server
+	tables  []string // that it has read
 }
 
 // Snapshot begins a snapshot. The caller must call End or Close.
@@ -62,7 +63,7 @@ func (a *Account) Snapshot(ctx context.Context) (*Snapshot, error) {
 		return nil, a.wrap(ctx, err)
 	}
 
-	s := &Snapshot{source: a.snapshots, conn: conn, silenceMax: a.queryTimeout}
+	s := &Snapshot{source: a.snapshots, conn: conn, account: a}
 	_ = s.exec(ctx, "DO GET_LOCK(CONCAT('"+snapshotLock+"', CONNECTION_ID()), 0)") // Galera may refuse named locks
 	for _, statement := range []string{
 		"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ",
@@ -79,7 +80,7 @@ func (a *Account) Snapshot(ctx context.Context) (*Snapshot, error) {
 
 // Each is [Account.Each] on the snapshot's connection, for statements that read no table.
 func (s *Snapshot) Each(ctx context.Context, statement string, args []any, take func(cell map[string]string)) error {
-	ctx, cancel := context.WithTimeout(ctx, s.silenceMax)
+	ctx, cancel := context.WithTimeout(ctx, s.account.queryTimeout)
 	defer cancel()
 	return s.source.eachVia(ctx, s.conn, statement, args, take)
 }
@@ -99,13 +100,17 @@ type Lookup struct {
 // Find calls take with the selected cells of each row, until take returns false. MySQL then releases the table's
 // metadata lock, so that DDL need not wait. MariaDB keeps it until the snapshot ends, if it has a binary log.
 func (s *Snapshot) Find(ctx context.Context, l Lookup, take func([]mapping.Cell) bool) error {
+	if table := quote(l.Database) + "." + quote(l.Table); !slices.Contains(s.tables, table) {
+		s.tables = append(s.tables, table)
+	}
+
 	bounded, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silence := time.AfterFunc(s.silenceMax, cancel)
+	silence := time.AfterFunc(s.account.queryTimeout, cancel)
 	defer silence.Stop()
 
 	err := s.source.find(bounded, s.conn, l, func(cells []mapping.Cell) bool {
-		silence.Reset(s.silenceMax)
+		silence.Reset(s.account.queryTimeout)
 		return take(cells)
 	})
 	if err != nil {
@@ -114,12 +119,11 @@ func (s *Snapshot) Find(ctx context.Context, l Lookup, take func([]mapping.Cell)
 	return s.exec(ctx, "ROLLBACK TO SAVEPOINT unlocked")
 }
 
-// MayHoldUpDDL reports whether a session waits for the lock of a table, or the server does not respond. Without PROCESS, the account sees
-// no other session.
-func (a *Account) MayHoldUpDDL(ctx context.Context) (waits bool) {
-	const waiters = "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for table metadata lock' LIMIT 1"
-	err := a.Each(ctx, waiters, nil, func(map[string]string) { waits = true })
-	return waits || err != nil
+// MayHoldUpDDL reports whether a session waits to change a table that the snapshot has read, or the server does not respond. Any other read
+// of that table would queue up behind the session, so it tries one. It may be called during Find.
+func (s *Snapshot) MayHoldUpDDL(ctx context.Context) bool {
+	trial := "/*M! SET STATEMENT lock_wait_timeout = 0 FOR */ SELECT 1 FROM " + strings.Join(s.tables, ", ") + " LIMIT 0"
+	return len(s.tables) > 0 && s.account.Each(ctx, trial, nil, func(map[string]string) {}) != nil
 }
 
 // Find is [Snapshot.Find] for the present rows.
@@ -207,7 +211,7 @@ func (s *Snapshot) Close() {
 }
 
 func (s *Snapshot) exec(ctx context.Context, statement string) error {
-	bounded, cancel := context.WithTimeout(ctx, s.silenceMax)
+	bounded, cancel := context.WithTimeout(ctx, s.account.queryTimeout)
 	defer cancel()
 	_, err := s.conn.ExecContext(bounded, statement)
 	return s.source.wrap(ctx, err)

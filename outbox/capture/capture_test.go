@@ -203,6 +203,15 @@ func TestXA_KeysComeWithTheCommit(t *testing.T) {
 		prepare("'large'", fill("items", fsm.HeldRowsMax+1))
 		w.expect("")
 		end("XA COMMIT 'large'")
+		if keys := w.expectNeeds(); len(keys) != fsm.HeldRowsMax+1 {
+			w.Fatalf("a transaction that is too large for the state has named %d keys", len(keys))
+		}
+
+		prepare("'forgotten'", "DELETE FROM items")
+		w.exec("CREATE TABLE passes (id INT)") // the position passes the prepared transaction
+		w.expect("")
+		w.start()
+		end("XA COMMIT 'forgotten'")
 		w.expect("", "items", "XA transaction")
 	})
 }

@@ -183,15 +183,12 @@ func TestCascade_WhoseRowsAreUnknownEndsInAReconciliation(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
 	// An XA commit makes the cascades of all databases on its server fall back, so this test has a server of its own.
-	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 50_001), "UPDATE offers SET shop = 1")
+	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 1_000), "UPDATE offers SET shop = 1",
+		"INSERT INTO offers (id, shop) SELECT a.id * 1000 + b.id, 1 FROM offers a, offers b")
 	w.skipIfCascadesAreLogged()
 	w.follow("offers")
 	w.exec("DELETE FROM shops WHERE id = 1")
-	cause := "more than 50000"
-	if w.mariaDB { // its snapshot lasts a second, which a slow machine may not find enough for that many rows
-		cause = "may have cascaded"
-	}
-	w.expect("", "offers", cause)
+	w.expect("", "offers", "more than 1000000")
 
 	w.stop()
 	w.exec("DELETE FROM shops WHERE id = 2")
@@ -268,6 +265,21 @@ func TestCascade_OnADistantServerNeedsNoReconciliation(t *testing.T) {
 		w.exec(fmt.Sprint("DELETE FROM shops WHERE id = ", id))
 		w.expect(fmt.Sprintf(`offers["%d"]`, id))
 	}
+}
+
+// Without the ALTER TABLE, the snapshot would keep its lock for the eight seconds that the lookups take.
+func TestCascade_ThatTakesLongGivesWayToDDL(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := slowWorld(t, shopsTable, offersTable, fill("shops", 40_000), fill("offers", 9), "UPDATE offers SET shop = id")
+	w.needMariaDB()
+	w.follow("offers")
+	w.latency.Store(int64(50 * time.Millisecond))
+	w.exec("DELETE FROM shops", "DO SLEEP(1.5)")
+
+	w.exec("SET lock_wait_timeout = 3", "ALTER TABLE offers ADD x INT")
+	w.latency.Store(0)
+	w.expectNeeds("offers", "another session waited")
 }
 
 // snapshots returns the number of transactions that the binlog account has open.

@@ -51,8 +51,10 @@ func TestCapture_EventThatIsTooLargeEndsInAReconciliation(t *testing.T) {
 		w.exec(setting)
 		w.exec("INSERT INTO items VALUES (1, REPEAT('x', 8 << 20))", "UPDATE items SET id = 2", "DELETE FROM items")
 		w.expect(`items["1"] items["2"]`)
-		w.exec("INSERT INTO items VALUES (3, REPEAT('x', 21 << 20))", "REPLACE INTO others VALUES (4, RAND())", "DELETE FROM items")
-		w.expect(`others["4"]`, "items", "more than 20 MiB")
+		w.exec("INSERT INTO items VALUES (3, REPEAT('x', 66 << 20))")
+		w.expect(`items["3"]`)
+		w.exec("UPDATE items SET id = 5", "REPLACE INTO others VALUES (4, RAND())")
+		w.expect(`others["4"]`, "items", "more than 130 MiB")
 		w.exec("SET binlog_format = STATEMENT", "DELETE FROM items WHERE body = '"+strings.Repeat("x", 5<<20)+"' OR TRUE")
 		w.expect("", "items", "logged as a statement", "others", "logged as a statement")
 	}

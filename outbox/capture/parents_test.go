@@ -185,6 +185,25 @@ func TestParents_ManyChildrenHoldNothingBackAndOutlastTheLeader(t *testing.T) {
 	}
 }
 
+// Nobody delivers events here, so the fan-outs stall after their first page.
+func TestParents_ThatAreTooManyToWaitForCauseARepairThatSparesOrphans(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := newWorld(t, usersTable, articlesTable, fill("users", 1_000), "INSERT INTO users (id) SELECT a.id * 1000 + b.id FROM users a, users b WHERE a.id < 110",
+		"INSERT INTO articles SELECT id, id FROM users")
+	w.put(withParent("users", map[string]string{"user_id": "id"}, "name"))
+	w.start()
+	w.expect("")
+
+	w.exec("UPDATE users SET name = 'Ada'")
+	w.expectNeeds("articles", "delivered too slowly")
+	w.log.View(func(s *fsm.State) {
+		if need, _ := s.NeedOf("articles"); !need.LostNoRow() {
+			t.Errorf("the need %+v lets a repair delete keys without a row", need)
+		}
+	})
+}
+
 func (w *world) settleAll() {
 	var c fsm.SettleEvents
 	w.log.View(func(s *fsm.State) {
