@@ -104,6 +104,7 @@ func (p *reconciliation) step(steps []*stretch) fsm.CheckpointReconciliation {
 		}
 	}
 	sum.counts.Repaired += uint64(len(c.Repairs))
+	c.Repairs = p.comparer.Events(c.Repairs)
 	c.LongKeys, c.VeryLongKeys = fsm.HasLongKeys(c.Repairs), fsm.HasVeryLongKeys(c.Repairs)
 	c.Filled += sum.filled
 	c.Unchecked = sum.unchecked

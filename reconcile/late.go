@@ -148,6 +148,7 @@ func (p *reconciliation) enqueueRepairs(ctx context.Context, rows []fsm.RowRef) 
 		if err := p.paceRemovals(ctx, len(batch)); err != nil {
 			return err
 		}
+		batch = p.comparer.Events(batch)
 		result, err := p.propose(ctx, fsm.EnqueueEvents{Events: batch, Reconciliation: p.logged.ID,
 			Drop: p.logged.Mode == fsm.ReconciliationInvalidate, LongKeys: fsm.HasLongKeys(batch), VeryLongKeys: fsm.HasVeryLongKeys(batch)})
 		if err != nil {

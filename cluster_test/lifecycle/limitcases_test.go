@@ -98,9 +98,10 @@ func longKeyCases() []limitCase {
 	token := deleted("300 characters", "VARCHAR(512)", "token", "'short'", "REPEAT('t', 300)")
 	longest := deleted("3,072 characters", "VARCHAR(3072) CHARACTER SET ascii", "token", "'short'", `REPEAT('t"', 1536)`)
 	longest.everyDay = true
-	return []limitCase{token, longest,
+	binary := deleted("3,072 bytes", "VARBINARY(3072)", "LOWER(HEX(token))", "'short'", "REPEAT('t', 3072)")
+	binary.way = api.WayBinlog
+	return []limitCase{token, longest, binary,
 		deleted("768 emoji", "VARCHAR(768) "+texts, "token", "'short'", "REPEAT('😀', 768)"),
-		deleted("3,072 bytes", "VARBINARY(3072)", "LOWER(HEX(token))", "'short'", "REPEAT('t', 3072)"),
 		deleted("a zero date", "DATE", "token", "'2024-02-29'", "'0000-00-00'"),
 		together("215 Chinese characters each", 2, 215, ""),
 		together("more bytes than an event", 4, 768, api.WayBinlog),
@@ -125,12 +126,17 @@ func movedColumnCases() []limitCase {
 		change: []string{"ALTER TABLE items CONVERT TO CHARACTER SET utf8mb4", "UPDATE items SET v = 2 WHERE slug = 'a'"},
 		rows:   `SELECT slug, CONCAT('"v":', v) FROM items`, way: api.WayBinlog}
 
+	behindCheck := harmful("a column before the key is dropped, and the check of the table sees it first", "ALTER TABLE items DROP note, ADD extra INT")
+	behindCheck.schema = append(slices.Clip(table), "ALTER TABLE items MODIFY note INT FIRST")
+	behindCheck.isCheckedFirst = true
+
 	return []limitCase{converted,
 		migration("a column is dropped and added again", "ALTER TABLE items DROP note", "ALTER TABLE items ADD note INT"),
 		migration("a column is moved", "ALTER TABLE items MODIFY note INT AFTER other"),
 		migration("a column is replaced by a copy", "ALTER TABLE items ADD copy BIGINT AFTER note", "UPDATE items SET copy = note",
 			"ALTER TABLE items DROP note", "ALTER TABLE items RENAME COLUMN copy TO note"),
 
+		behindCheck,
 		harmful("a column is moved before the key", "ALTER TABLE items MODIFY note INT FIRST"),
 		harmful("a column is moved before the key and back", "ALTER TABLE items MODIFY note INT FIRST", "DELETE FROM items WHERE id = 3",
 			"ALTER TABLE items MODIFY note INT AFTER id"),
@@ -209,6 +215,20 @@ func pipelineAfterChangeToBytes(s *scene) string {
 	s.redis.Do("SET", "item:"+strings.ReplaceAll(id, "-", ""), "opaque", "EX", 3600)
 	deploy("keep: ['item:next']")
 	s.awaitText("the barrier", func() string { return fmt.Sprint("exit ", s.run(s.t, "quiesce cache wait --within 5s").Code) }, "exit 0")
+	return reported
+}
+
+// triggerCutsLongKey deletes a row whose key no trigger can report.
+func triggerCutsLongKey(s *scene) string {
+	s.beginAlone()
+	s.exec("CREATE TABLE items (id INT PRIMARY KEY, token VARBINARY(900) NOT NULL UNIQUE)", "INSERT INTO items VALUES (1, 'a'), (2, REPEAT('t', 600))")
+	s.redis.Do("SET", "item:61", "opaque", "EX", 3600)
+	s.quiesce("cache adopt items --key 'item:{token}'", 0)
+
+	s.exec("DELETE FROM items WHERE id = 2")
+	s.awaitText("why", s.printing("why cache/items"), "may have cut off")
+	s.quiesce("cache repair items", exitDifferent, "is done")
+	s.quiesce("why cache/items", 0, "may have cut off")
 	return reported
 }
 

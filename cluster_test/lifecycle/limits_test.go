@@ -31,12 +31,13 @@ type limitCase struct {
 	mariaDB bool     // only there
 	way     string   // "" for each
 
-	isBulk      bool // it is also played 20 ms away from MySQL
-	isMigration bool // it is also played while the only node is stopped, and may invalidate the keys of all rows
-	onlyStopped bool
-	losesRows   bool // the log does not name them, so the repair may take the draft for one of their keys
-	onlyAdopted bool // Quiesce writes no key for such a row
-	everyDay    bool // the full tier plays it too
+	isBulk         bool // it is also played 20 ms away from MySQL
+	isMigration    bool // it is also played while the only node is stopped, and may invalidate the keys of all rows
+	onlyStopped    bool
+	isCheckedFirst bool // capture is paused until the mapping has the new columns, and the node has started once more
+	losesRows      bool // the log does not name them, so the repair may take the draft for one of their keys
+	onlyAdopted    bool // Quiesce writes no key for such a row
+	everyDay       bool // the full tier plays it too
 }
 
 const (
@@ -69,7 +70,8 @@ func limitTrials() (all []trial) {
 
 	return append(all,
 		trial{name: "limit: a pipeline applies the file after a change to bytes", own: true, play: pipelineAfterChangeToBytes},
-		trial{name: "limit: a pipeline applies the file after a change of case", own: true, play: pipelineAfterChangeOfCase},
+		trial{name: "limit: a pipeline applies the file after a change of case", way: api.WayBinlog, own: true, play: pipelineAfterChangeOfCase},
+		trial{name: "limit: a trigger cuts a long key", way: api.WayTrigger, own: true, play: triggerCutsLongKey},
 		trial{name: "limit: the advice after a text key has become a number", own: true, play: adviceAfterTextKey},
 		trial{name: "limit: a list nears its maximum", way: api.WayBinlog, own: true, play: listNearsMaximum})
 }
@@ -116,6 +118,9 @@ func (c limitCase) play(s *scene, how setting) string {
 	before := c.rowsByKey(s)
 	c.addCaches(s, before)
 
+	if c.isCheckedFirst {
+		s.quiesce("outbox pause --source main", 0)
+	}
 	if how.isStopped {
 		s.cluster.Nodes[0].Term()
 		s.cluster.Nodes[0].Wait()
@@ -129,6 +134,14 @@ func (c limitCase) play(s *scene, how setting) string {
 	if how.isStopped {
 		s.cluster.Nodes[0].Start()
 		s.cluster.AwaitReady()
+	}
+
+	if c.isCheckedFirst {
+		s.cluster.Nodes[0].AwaitOutput(`msg="a mapped table has changed; the mapping still works" node=n1 mapping=adopted`, time.Minute)
+		s.cluster.Nodes[0].Kill()
+		s.cluster.Nodes[0].Start()
+		s.cluster.AwaitReady()
+		s.quiesce("outbox resume --source main", 0)
 	}
 
 	s.awaitWithoutPerson()

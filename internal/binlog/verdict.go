@@ -25,7 +25,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 	misread := t.ahead(&s.current) && ((t.decoded && t.mayMoveKeys(e, next)) || !keepsTracked)
 	next.inserted = slices.Concat(next.inserted, e.inserted)
 	if e.understood && t.keepsPlaces(e) {
-		next.remembered = t.remembered
+		next.remembered = slices.Concat(t.remembered, e.added)
 	}
 
 	for _, m := range t.mappings {
@@ -215,6 +215,12 @@ func (t *watched) keepsPlaces(e effect) bool {
 		last = max(last, at)
 	}
 	if last < 0 {
+		return false
+	}
+
+	// A check of the table may have updated the mapping already, which then knows nothing of the column that has gone.
+	isUnknown := func(name string) bool { return !slices.Contains(t.remembered, name) }
+	if slices.ContainsFunc(e.removed, isUnknown) {
 		return false
 	}
 

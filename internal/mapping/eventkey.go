@@ -18,6 +18,25 @@ const (
 	zeroDate = "0000-00-00"
 )
 
+// Some triggers cut the values of a key to these lengths.
+const (
+	TriggerRunesKept = keyTextRunesMax + 1
+	TriggerBytesKept = 512
+)
+
+// WhyCut returns why a key that a trigger has reported may be only the beginning of the row's key, or "".
+func (m *Mapping) WhyCut(tuple []string) string {
+	for i, part := range tuple {
+		c := &m.keyColumns[i]
+		isCutText := c.class == keyText && c.Length > TriggerRunesKept && utf8.RuneCountInString(part) == TriggerRunesKept
+		isCutBinary := c.class == keyBinary && c.Length > TriggerBytesKept && len(part) == 2*TriggerBytesKept
+		if isCutText || isCutBinary {
+			return "a trigger may have cut off the value of key column " + c.Name
+		}
+	}
+	return ""
+}
+
 // isZeroDate reports whether a value is the zero date as the server prints it for the column.
 func (c *keyColumn) isZeroDate(value string) bool {
 	isDate := c.class == keyDate || c.class == keyDateTime
@@ -41,6 +60,19 @@ func (m *Mapping) WhyNoEvent(key string, bytesMax int) string {
 		if isLong || c.isZeroDate(part) {
 			return fmt.Sprintf("key column %s has a zero date or more than %d characters, which needs a finished upgrade", c.Name, keyTextRunesMax)
 		}
+	}
+	return ""
+}
+
+// UsablePart returns a short event for those keys of a row that do without its long columns, or "" if there are none.
+func (m *Mapping) UsablePart(key string) string {
+	tuple, _ := DecodeKey(key) // an invalid key has no parts
+	if len(tuple) != len(m.keyColumns) {
+		return ""
+	}
+
+	if part := m.usable(func(i int) (string, bool) { return tuple[i], tuple[i] != NoValue }); part != nil {
+		return m.EventKey(part)
 	}
 	return ""
 }

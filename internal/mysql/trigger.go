@@ -36,6 +36,8 @@ type TriggerSpec struct {
 
 	Embedded []TriggerSpec // tables whose rows name the key of their parent
 
+	keepsLongTexts bool // an application makes the keys, so a text in them may be longer than keyRunesKept
+
 	part string // tells the triggers of an embedded table from others on the same table
 }
 
@@ -43,6 +45,7 @@ type TriggerSpec struct {
 // columns the cached object has, so every column may matter.
 func TriggerSpecOf(name string, spec mapping.Spec) TriggerSpec {
 	out := TriggerSpec{Mapping: name, Table: spec.Table, PrimaryKey: spec.PrimaryKey, KeyColumns: spec.KeyColumns, EveryUpdate: spec.Mode == mapping.Invalidate}
+	out.keepsLongTexts = spec.Mode == mapping.Invalidate
 	for _, column := range spec.Columns {
 		out.Columns = append(out.Columns, column.Name)
 	}
@@ -249,7 +252,7 @@ func (w triggerWriter) triggers() []Trigger {
 	if w.byPrimaryKey() {
 		now, was = "pk", "pk"
 	}
-	update := attempt("SET now_key = "+w.array("NEW")) + attempt("SET was_key = IF("+w.same(w.key)+", NULL, "+w.array("OLD")+")") + w.insert(now, true)
+	update := attempt("SET now_key = "+w.ownArray("NEW")) + attempt("SET was_key = IF("+w.same(w.key)+", NULL, "+w.ownArray("OLD")+")") + w.insert(now, true)
 	if !w.spec.EveryUpdate {
 		update = attempt("SET same = "+w.same(distinct(slices.Concat(w.key, w.spec.Columns)))) + "IF same IS NOT TRUE THEN " + update + "END IF; "
 	}
@@ -257,9 +260,9 @@ func (w triggerWriter) triggers() []Trigger {
 		return "BEGIN DECLARE same BOOL; DECLARE now_key, was_key LONGTEXT CHARACTER SET utf8mb4; " + statements + "END"
 	}
 	return []Trigger{
-		{Name: names[0], Event: "INSERT", Table: w.spec.Table, Body: body(attempt("SET now_key = "+w.array("NEW")) + w.insert(now, false))},
+		{Name: names[0], Event: "INSERT", Table: w.spec.Table, Body: body(attempt("SET now_key = "+w.ownArray("NEW")) + w.insert(now, false))},
 		{Name: names[1], Event: "UPDATE", Table: w.spec.Table, Body: body(update)},
-		{Name: names[2], Event: "DELETE", Table: w.spec.Table, Body: body(attempt("SET now_key = "+w.array("OLD")) + w.insert(was, false))},
+		{Name: names[2], Event: "DELETE", Table: w.spec.Table, Body: body(attempt("SET now_key = "+w.ownArray("OLD")) + w.insert(was, false))},
 	}
 }
 

@@ -2,13 +2,17 @@ package mysql
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 const (
-	keyRunesKept = 256 // one more than a key may have: the relay sets longer keys aside, so that the application's statement does not fail
-	keyBytesKept = 512 // the same for longer binary columns
+	keyRunesKept = mapping.TriggerRunesKept // so that the application's statement does not fail for a longer text
+	keyBytesKept = mapping.TriggerBytesKept // the same for longer binary columns
+
+	// wholeRunesMax is the total length of key columns that certainly fit into a TEXT, even if each character needs an escape.
+	wholeRunesMax = 10_000
 )
 
 // In these expressions for a part of a key, %s is the column. A check recognizes existing triggers by them, so a changed expression
@@ -37,6 +41,25 @@ func keyPart(c mapping.Column) string {
 		return parts[0]
 	}
 	return ""
+}
+
+// ownArray is array for the three triggers on a mapping's own table. It cuts no text of an adopted cache, if the outbox table has room for
+// all. Checks compare the other triggers by their text, which must therefore stay as it is.
+func (w triggerWriter) ownArray(row string) string {
+	runes := 0
+	for _, name := range w.key {
+		runes += w.columns[name].Length
+	}
+
+	array := w.array(row)
+	for _, name := range w.key {
+		c := w.columns[name]
+		if w.spec.keepsLongTexts && c.Base() == "varchar" && c.Length > keyRunesKept && runes <= wholeRunesMax {
+			column := row + "." + quote(name)
+			array = strings.Replace(array, fmt.Sprintf(asText(), column), fmt.Sprintf(asPrinted, column), 1)
+		}
+	}
+	return array
 }
 
 // fittingKeyParts returns the expressions that write each value of a key column correctly. New triggers get the first. Existing triggers

@@ -59,9 +59,9 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 		return nil, &mapping.InvalidError{Faults: []mapping.Fault{{Field: now.field, Reason: "is needed: the mapping's key columns are " + columnNames(rule.KeyColumns())}}}
 	}
 
-	// A row that could not have a key before its change has none in Redis either.
+	// A row that could not have a key before its change has none in Redis either, unless an application has stored one.
 	oldKey, oldErr := m.canonical(rule, namedKey{"old_key", e.Old})
-	if _, hadNoKey := errors.AsType[*mapping.UnkeyedError](oldErr); hadNoKey {
+	if _, hadNoKey := errors.AsType[*mapping.UnkeyedError](oldErr); hadNoKey && !isAdoptedByTriggers(rule) {
 		oldErr = nil
 	}
 	newKey, newErr := m.canonical(rule, now)
@@ -74,6 +74,10 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 
 	keys := slices.DeleteFunc(slices.Compact([]string{oldKey, newKey}), func(key string) bool { return key == "" })
 	return keys, err
+}
+
+func isAdoptedByTriggers(rule *mapping.Mapping) bool {
+	return rule.Spec().Mode == mapping.Invalidate && rule.Spec().Way == mapping.WayTrigger
 }
 
 // widened completes the keys from triggers that do not know yet that the cache has got further key columns.
@@ -112,6 +116,12 @@ func (m Mappings) canonical(rule *mapping.Mapping, k namedKey) (string, error) {
 		if why := rule.WhyNoEvent(rule.EventKey(tuple), max(fsm.LongPKBytesMax, fsm.PKBytesMaxAt(levelOf(m.log)))); why != "" {
 			err = &mapping.KeyError{Part: -1, Reason: why}
 		}
+	}
+
+	// The key is delivered all the same, because it may be whole.
+	if why := rule.WhyCut(tuple); err == nil && why != "" && isAdoptedByTriggers(rule) {
+		row, _ := rule.UnkeyedRowIn(k.raw, why)
+		return rule.EventKey(tuple), &mapping.UnkeyedError{Row: row, Err: edgeErrorOf(k.field, &mapping.KeyError{Part: -1, Reason: why})}
 	}
 
 	if err != nil {

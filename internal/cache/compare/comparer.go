@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -164,11 +165,22 @@ func (c *Comparer) examineRow(ctx context.Context, one cachedRow) error {
 	if result.Differs() {
 		result.Ref = c.Ref(one.row.Key)
 	}
-	if !c.fitsEvent(result.Ref) {
+	if !c.fitsEvent(result.Ref) && (c.KeyBytesMax == 0 || c.Mapping.Whole().UsablePart(result.Ref.PK) == "") {
 		result = Result{Verdict: mapping.NotComparable, Why: "its key columns are too long for an event"}
 	}
 	*one.result = result
 	return nil
+}
+
+// Events returns the events that repair some rows. Until an upgrade is finished, one may have to leave out the long keys of its row.
+func (c *Comparer) Events(rows []fsm.RowRef) []fsm.RowRef {
+	events := slices.Clone(rows)
+	for i, row := range events {
+		if !c.fitsEvent(row) {
+			events[i].PK = cmp.Or(c.Mapping.Whole().UsablePart(row.PK), row.PK)
+		}
+	}
+	return events
 }
 
 func (c *Comparer) fitsEvent(row fsm.RowRef) bool {
