@@ -120,6 +120,8 @@ type Mapping struct {
 	Adopted bool `cbor:"32,keyasint,omitempty" json:",omitempty"`
 	// Matched means that the leader has seen a key of each template in Redis.
 	Matched bool `cbor:"33,keyasint,omitempty" json:",omitempty"`
+	// HadOutbox means that the leader has read the outbox table while this revision existed.
+	HadOutbox bool `cbor:"55,keyasint,omitempty" json:",omitempty"`
 
 	File string `cbor:"34,keyasint,omitempty" json:",omitempty"` // the name of the file that has declared it
 
@@ -263,6 +265,7 @@ type ObserveTable struct {
 
 	Inactive  string `cbor:"29,keyasint,omitempty" json:",omitempty"` // see Mapping; it goes with Columns
 	KeepsRows bool   `cbor:"30,keyasint,omitempty" json:",omitempty"` // see Need
+	HadOutbox bool   `cbor:"31,keyasint,omitempty" json:",omitempty"` // see Mapping; false leaves it unchanged
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -296,6 +299,10 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	}
 	if c.Origin != "" {
 		m.Origin = c.Origin
+		s.mappings.set(c.Mapping, m)
+	}
+	if c.HadOutbox {
+		m.HadOutbox = true
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.Spotted != nil {

@@ -98,11 +98,12 @@ func (c PutMapping) level() int {
 func (c ObserveTable) level() int {
 	return max(levelIf(c.Miss != "" || c.Origin != "", feature.Level1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, feature.Level3),
 		levelIf(c.Misfits != nil, feature.Level4), levelIf(c.ResidueGone || c.OnlyWrong || c.Claim != nil, feature.Level5),
-		levelIf(c.KeepsRows || c.Inactive != "", feature.Level8))
+		levelIf(c.KeepsRows || c.Inactive != "", feature.Level8), levelIf(c.HadOutbox, feature.Level10))
 }
 
 func (c ObserveTable) reduced(level int) Command {
-	c.KeepsRows = false
+	c.HadOutbox = false
+	c.KeepsRows = c.KeepsRows && level >= feature.Level8
 	if level < feature.Level5 {
 		c.ResidueGone = false
 		c.OnlyWrong = false

@@ -349,14 +349,14 @@ func cachePrecedesOutboxTable(s *scene) string {
 
 	s.exec("INSERT INTO @_rows VALUES (1, 10, 'first', 1)")
 	s.redis.Do("SET", "row:1", "opaque", "EX", 3600)
-	s.quiesce("cache adopt @_rows --name adopted --key 'row:{id}' --way outbox --no-schedule", 0)
+	s.quiesce("cache adopt @_rows --name @ --key 'row:{id}' --way outbox --no-schedule", 0)
 	s.cluster.Nodes[0].Kill()
 	s.cluster.Nodes[0].Start()
 	s.cluster.AwaitReady()
 	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 
 	s.runAdvice("quiesce source tables --no-accounts | mysql shop")
-	s.exec("INSERT INTO quiesce_outbox (mapping, pk) VALUES ('adopted', '[2]')")
+	s.exec("INSERT INTO quiesce_outbox (mapping, pk) VALUES ('@', '[2]')")
 	s.eventually("the relay to read the table", func() bool { return s.texts("SELECT COUNT(*) FROM quiesce_outbox", 0)[0] == "0" })
 	s.quiesce("cache wait", 0)
 	if s.redis.Do("EXISTS", "row:1") != int64(1) {

@@ -7,38 +7,36 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // A dropped outbox table takes its unread rows with it, and no change can be reported until it is back. So its caches get a gap when
 // it disappears, which keeps their barriers false, and one repair when it returns.
 //
-// Direct and prepared events need no such table. So a new leader that finds none gives a gap only to the caches whose origin shows that
+// Direct and prepared events need no such table. So a new leader that finds none gives a gap only to the caches whose record shows that
 // they have had it.
 
 // A later leader recognizes the gap and the need by these texts, so they are part of the stored format and must never change.
 const (
 	codeTableMissing  = "changes may have been lost with the outbox table"
 	codeTableReturned = "the outbox table was missing for a time"
-
-	// originTable is the origin of a cache that has had the table, and has no triggers. Package catalog reads it as that of another server.
-	originTable = "outbox"
 )
 
-const originsNotedEvery = 5 * time.Second
+const usersNotedEvery = 5 * time.Second
 
 // tableMemory is what a mover has logged about the existence of its table.
 type tableMemory struct {
 	isKnown, isMissing bool
 	gapped             []string // the caches that it has given a gap; a repair may end that before the table is back
-	originsNotedAt     time.Time
+	usersNotedAt       time.Time
 }
 
 // noteTable logs the consequences if the table has disappeared or returned. The first reading of a term counts as either, because the
 // former leader may have seen the opposite.
 func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 	if m.table.isKnown && m.table.isMissing == isMissing {
-		return m.noteOrigins(ctx)
+		return m.noteUsers(ctx)
 	}
 
 	next := tableMemory{isKnown: true, isMissing: isMissing}
@@ -47,7 +45,10 @@ func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 		for _, record := range usersOfTable(s, m.name) {
 			need, _ := s.NeedOf(record.Name)
 			awaitsReturn := hasTableGap(record) && need.Cause != codeTableReturned
-			hadTable := record.Origin != "" || (m.table.isKnown && mapping.SpecOf(record.Spec).Way != mapping.WayTrigger)
+			hadTable := record.HadOutbox || m.table.isKnown
+			if mapping.SpecOf(record.Spec).Way == mapping.WayTrigger {
+				hadTable = record.Origin != "" // the table comes with the triggers
+			}
 
 			switch {
 			case isMissing && hadTable:
@@ -66,19 +67,22 @@ func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 	return nil
 }
 
-// noteOrigins logs for each new cache without triggers that the table exists.
-func (m *mover) noteOrigins(ctx context.Context) error {
-	if m.table.isMissing || time.Since(m.table.originsNotedAt) < originsNotedEvery {
+// noteUsers logs for each new cache without triggers that the table exists.
+func (m *mover) noteUsers(ctx context.Context) error {
+	if m.table.isMissing || time.Since(m.table.usersNotedAt) < usersNotedEvery {
 		return nil
 	}
-	m.table.originsNotedAt = time.Now()
+	m.table.usersNotedAt = time.Now()
+	if m.task.Level == nil || m.task.Level() < feature.Level10 {
+		return nil
+	}
 
 	var marks []fsm.ObserveTable
 	m.task.Log.View(func(s *fsm.State) {
 		s.Mappings("", func(record fsm.Mapping) bool {
-			isUnmarked := record.Source == m.name && record.Origin == "" && record.Captured == ""
+			isUnmarked := record.Source == m.name && !record.HadOutbox && record.Captured == ""
 			if isUnmarked && mapping.SpecOf(record.Spec).Way == mapping.WayOutbox {
-				marks = append(marks, observe.Origin(record.Name, originTable))
+				marks = append(marks, observe.HadOutbox(record.Name))
 			}
 			return true
 		})

@@ -34,6 +34,11 @@ func SpotCheck(cache string, spotted *fsm.Spotted) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Spotted: spotted}
 }
 
+// HadOutbox records that the outbox table of a cache exists.
+func HadOutbox(cache string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, HadOutbox: true}
+}
+
 // Origin records where the changes of a cache come from.
 func Origin(cache, origin string) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Origin: origin}
