@@ -1,0 +1,59 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+)
+
+// suspicion records the unsuccessful restarts of a service, until one succeeds. Since and First are values of the token counter,
+// which also numbers the incarnations. Only the legacy rules read Rollout, Since and Places.
+type suspicion struct {
+	Rollout uint64 `cbor:"1,keyasint"`           // the last unsuccessful one
+	Since   uint64 `cbor:"2,keyasint"`           // when it began, or the failed rollout that it followed up
+	First   uint64 `cbor:"3,keyasint"`           // when the first unsuccessful one began
+	Places  int    `cbor:"4,keyasint,omitempty"` // the instances that it has stopped, and that nobody has scaled away since
+
+	GotThrough bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // the last one that has judged the service went on to the next
+}
+
+// suspects reports whether an instance may run the release of an unsuccessful rollout.
+func (r Record) suspects(v Instance) bool {
+	return r.Suspicion != nil && v.latestStart() > r.Suspicion.First
+}
+
+// recordSuspicion updates the record of each service of a restart that has ended. That includes those that it has not reached, because
+// their release was installed too.
+func (s *services) recordSuspicion(p Rollout) {
+	began := p.Steps[0].Since
+	for i, step := range p.Steps {
+		hasNoSuspects := began == 0 || s.wasIdle(p, step)
+		if hasNoSuspects && p.State != RolloutSucceeded {
+			continue
+		}
+
+		s.record(step.Service, func(r *Record) {
+			if p.State == RolloutSucceeded {
+				r.Suspicion, r.Standbys = nil, 0
+				return
+			}
+
+			doubt := *cmp.Or(r.Suspicion, &suspicion{Rollout: p.ID, Since: began, First: began})
+			if wasJudged := step.Begun && step.Canary > 0; wasJudged {
+				doubt.GotThrough = i < p.Step
+			}
+			r.Suspicion = &doubt
+		})
+	}
+}
+
+// wasIdle reports whether the service of a step was stopped on purpose. One that the rollout has not reached may be down because of the
+// release, unless it was down before.
+func (s *services) wasIdle(p Rollout, step RolloutStep) bool {
+	if step.Begun {
+		return step.Progress.IsIdle
+	}
+
+	service, _ := s.services.get(step.Service)
+	endedMeanwhile := func(v Instance) bool { return v.EndedAt > p.StartedAt }
+	return s.isIdle(service) && !slices.ContainsFunc(s.lastEnded(service.Name), endedMeanwhile)
+}

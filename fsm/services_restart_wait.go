@@ -1,0 +1,89 @@
+package fsm
+
+import "cmp"
+
+// This file has the wait for instances that are missing (rule 8).
+
+// isWaiting reports whether the platform owes the step an instance. A drain may take as long as it needs, and so may a pause of an
+// instance, a freeze, or a wait for room in the budget.
+func (r restartRun) isWaiting(c census) bool {
+	return (c.missing() > 0 || r.Owed > c.stopping+c.coming) && !c.isProofInDoubt()
+}
+
+// isOverdue reports whether the step has waited for instances for too long.
+func (r restartRun) isOverdue(c census) bool { return r.isWaiting(c) && r.s.counters.Now >= r.DueAt }
+
+// updateWait begins, extends or ends the wait. Each bit of progress begins it anew.
+func (r restartRun) updateWait(c census) {
+	now := r.s.counters.Now
+	workLeft := len(c.outdated) + c.lacking() - c.coming
+
+	switch {
+	case !r.isWaiting(c):
+		r.DueAt, r.LeastWork, r.EndedEarly = 0, 0, ""
+		return
+	case r.DueAt == 0 || workLeft < r.LeastWork:
+		r.DueAt, r.LeastWork, r.IsExtended = max(r.DueAt, now+c.RestartWaitMs), workLeft, false
+	}
+	r.DueAt = max(r.DueAt, c.awaitedUntil)
+
+	// An instance that has only just started may have nothing to do with the wait. It gets the time to show what it is, once.
+	if now >= r.DueAt && len(c.starting) > 0 && !r.IsExtended && r.EndedEarly == "" {
+		youngest, _ := r.s.instances.get(c.starting[len(c.starting)-1])
+		r.DueAt, r.IsExtended = youngest.History[0].At+c.RestartWaitMs, true
+	}
+}
+
+// stopWaiting decides what it means that instances have not come.
+func (r restartRun) stopWaiting(c census) {
+	missing := c.missing()
+	r.Owed, r.DueAt, r.LeastWork = min(r.Owed, c.stopping), 0, 0
+	r.Due, r.Overtaken = min(r.Due, c.proven+c.coming+c.stopping), nil
+
+	// An instance that starts and does not become ready shows that the platform has not scaled the service down.
+	if isUnready := len(c.starting) > 0 || c.failing > 0 || r.EndedEarly != ""; !isUnready {
+		c = r.giveUpSpares(c)
+		scaledAway := r.s.acceptSignals(c.Service, c.missing(), c.missing())
+		r.ScaledAway += scaledAway
+		missing = c.missing() - scaledAway
+	}
+	if missing <= 0 {
+		return
+	}
+
+	// Nobody can stop a lost instance, so no number of tolerated failures covers one that may still serve the former release.
+	if lost := r.missedLost(c.Service); len(lost) > 0 && len(c.starting) == 0 {
+		r.Failures = max(r.Failures+1, int(r.p.Rules.HaltAfter))
+		r.p.Failure, r.Shortage = "", sayUnreached(lost)+sayAccept(c.Name)
+		r.showMissing(missing, "")
+		return
+	}
+
+	// The step goes on without them if it may.
+	r.Excused += missing
+	if c.RestartWaitMs > 0 {
+		r.Failures += missing
+		r.p.Failure, r.Shortage = r.sayNotReady(c), c.sayShortage(r.s.expected(c.Service))
+		r.showMissing(missing, cmp.Or(r.p.Failure, "no replacement has started in time"))
+	}
+
+	// No number of tolerated failures makes a success of a service that is down.
+	if isDown := len(c.outdated)+c.proven+c.coming == 0; isDown && c.RestartWaitMs > 0 {
+		r.Failures = max(r.Failures, int(r.p.Rules.HaltAfter))
+	}
+}
+
+// giveUpSpares ends the wait for instances that the service does not want: those beyond its declared size, and those that were never
+// ready and may have been jobs.
+func (r restartRun) giveUpSpares(c census) census {
+	c.surplus = 0
+
+	// A missing standby may be all that shows a release which does not start. So it stays wanted if the next stop would leave nothing,
+	// and also if it has filled the canary or the wave of a service without a declared size.
+	mayHaveFailedCanary := c.Replicas == 0 && len(c.fresh) == 0 && r.limit() > 0
+	if c.wanted > 1 && !mayHaveFailedCanary && c.standbys > c.standing {
+		c.standbys, r.Standbys = c.standing, min(r.Standbys, c.standing)
+		r.s.record(c.Name, func(record *Record) { record.Standbys = c.standbys })
+	}
+	return c
+}
