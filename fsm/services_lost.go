@@ -43,12 +43,13 @@ func (c RegisterInstance) reduced(level int) Command {
 
 func (c NewRollout) level() int {
 	return max(levelIf(c.AwaitLost, feature.Level3), levelIf(c.FollowReplacements, feature.Level7), levelIf(c.JudgeNew, feature.Level8),
-		levelIf(c.Count || c.Rules.Release != "", feature.Level9))
+		levelIf(c.Count || c.Rules.Release != "", feature.Level9), levelIf(c.KnowPast, feature.Level10))
 }
 
 func (c NewRollout) reduced(level int) Command {
+	c.KnowPast = c.KnowPast && level >= feature.Level10
 	if c.Rules.Release != "" {
-		return c // only today's rules know releases
+		return c // only the rules that count know releases
 	}
 
 	c.Count = c.Count && level >= feature.Level9

@@ -83,7 +83,7 @@ func TestLost_RolloutStopsTheOthersAndThenFailsOverIt(t *testing.T) {
 			if lose(t, s, "i0"); longAgo {
 				passLostWait(t, s)
 			}
-			id := startAwaitingLost(t, s, RolloutRules{Intent: intent, HaltAfter: 5})
+			id := startAwaitingLost(t, s, RolloutRules{Intent: intent, HaltAfter: map[string]uint32{RolloutRestart: 1, RolloutShutdown: 5}[intent]})
 			stopped := stopDraining(t, s, intent == RolloutRestart)
 			passLostWait(t, s)
 			p, _ := s.Rollout(id)

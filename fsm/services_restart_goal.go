@@ -5,14 +5,15 @@ type goal struct {
 	wanted   int // new instances that must be available
 	surplus  int // new instances that are due besides, because the platform runs more than were declared
 	standbys int // new instances that must run besides, and need not be ready
+	deferred int // instances that are wanted besides, once no outdated one is left
 
-	declared, removed, excused int      // see tallies
-	unrecovered                []string // see progress
+	declared, removed, excused, absent int      // see tallies
+	unrecovered                        []string // see progress
 }
 
 // withGoal is rule 3. It returns the census with its goal, which begins with the expected number of instances. Each correction depends on
 // those before it.
-func (c census) withGoal(g *progress) census {
+func (c census) withGoal(g *progress, now uint64) census {
 	// A service that runs wants at least one instance, so that no rollout succeeds without having seen its release.
 	if !g.IsIdle {
 		c.wanted = max(1, c.expected) - c.spared
@@ -21,6 +22,7 @@ func (c census) withGoal(g *progress) census {
 	c.leaveOutRemoved(g)
 	c.leaveOutExcused(g)
 	c.addSurplus(g)
+	c.deferAbsent(g, now)
 	c.leaveOutUnrecovered()
 	return c
 }
@@ -50,6 +52,17 @@ func (c *census) leaveOutExcused(g *progress) {
 // count against the canary, so the step wants 2 and a surplus of 1.
 func (c *census) addSurplus(g *progress) {
 	c.surplus = max(0, min(c.kept+g.Due-c.wanted, c.highest-c.expected))
+}
+
+// deferAbsent corrects for instances that were missing before the step. If one of 5 hosts is down and the budget allows 2, the step wants 4
+// until it has restarted those, and only then misses the fifth. It first waits for an instance that has only just ended.
+func (c *census) deferAbsent(g *progress, now uint64) {
+	c.absent = max(0, min(g.Absent, c.down()-c.stillOwed))
+	leavesRoom := c.absent < min(c.wanted, c.expected-c.required(c.expected))
+	if leavesRoom && len(c.outdated) > 0 && now >= g.AbsentAt {
+		c.deferred = c.absent
+		c.wanted -= c.absent
+	}
 }
 
 // leaveOutUnrecovered corrects for tolerated failures. If one of 5 new instances crashes and HaltAfter is 2, the step wants 4 at once, but

@@ -17,10 +17,11 @@ type progress struct {
 // tallies is the part of a progress that can be compared with ==.
 type tallies struct {
 	// These are set when the step begins.
-	CanarySize   int  `cbor:"1,keyasint,omitempty"` // without the suspects
-	SuspectsJoin bool `cbor:"2,keyasint,omitempty"` // the canary is complete only when no outdated suspect is left
-	IsIdle       bool `cbor:"3,keyasint,omitempty"` // the service was stopped on purpose, so it wants no instance
-	CompleteAt   int  `cbor:"4,keyasint,omitempty"` // the serving instances before the first drain if none was lacking, and otherwise 0
+	CanarySize   int  `cbor:"1,keyasint,omitempty"`                    // without the suspects
+	SuspectsJoin bool `cbor:"2,keyasint,omitempty"`                    // the canary is complete only when no outdated suspect is left
+	IsIdle       bool `cbor:"3,keyasint,omitempty"`                    // the service was stopped on purpose, so it wants no instance
+	CompleteAt   int  `cbor:"4,keyasint,omitempty"`                    // the serving instances before the first drain if none was lacking, and otherwise 0
+	WasShort     bool `cbor:"27,keyasint,omitempty" json:",omitempty"` // the service lacked an available instance
 
 	// A batch is the canary or a wave. It ends when nothing is owed.
 	Stopped          int    `cbor:"5,keyasint,omitempty"`  // drains that the step has asked for
@@ -35,6 +36,11 @@ type tallies struct {
 	Due      int `cbor:"10,keyasint,omitempty"` // new instances that should run by now: those at the start, and one for each serving one stopped
 	Removed  int `cbor:"22,keyasint,omitempty"` // instances of the declared size that were removed, and that nothing has made up for
 	Declared int `cbor:"23,keyasint,omitempty"` // the declared size, if it has not changed since the step began, and otherwise 0
+
+	// Instances that were missing before the step use up the budget, but not the canary or the wave.
+	Absent          int    `cbor:"24,keyasint,omitempty" json:",omitempty"` // at most so many of them are still missing
+	AbsentAt        uint64 `cbor:"25,keyasint,omitempty" json:",omitempty"` // cluster time until which one of them was awaited
+	LacksOnlyAbsent bool   `cbor:"26,keyasint,omitempty" json:",omitempty"` // the step has restarted all others
 
 	// The wait for instances that are missing.
 	DueAt      uint64 `cbor:"13,keyasint,omitempty"` // cluster time at which it ends; 0 if the step does not wait
@@ -82,6 +88,7 @@ func (r restartRun) recount() census {
 	c := r.takeCensus()
 	r.CompleteAt, r.Recycled, r.Overtaken = c.completeAt, c.recycled, c.overtakenIDs
 	r.Declared, r.Removed, r.Excused, r.Unrecovered = c.declared, c.removed, c.excused, c.unrecovered
+	r.Absent = c.absent
 
 	// A batch ends when a new instance has become available for each of its drains.
 	r.Owed, r.Proven = min(c.stillOwed, max(0, c.down())), c.proven

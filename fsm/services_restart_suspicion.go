@@ -14,17 +14,29 @@ type suspicion struct {
 	Places  int    `cbor:"4,keyasint,omitempty"` // the instances that it has stopped, and that nobody has scaled away since
 
 	GotThrough bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // the last one that has judged the service went on to the next
+
+	// Only rollouts with KnowsPast set these.
+	Reached  int      `cbor:"6,keyasint,omitempty" json:",omitempty"` // the instances that had started since or were down at the end, without the absent ones
+	Expected int      `cbor:"8,keyasint,omitempty" json:",omitempty"` // the expected number at that end; 0 if Reached is unknown
+	Releases []string `cbor:"7,keyasint,omitempty" json:",omitempty"` // that they have named; none if one may have installed any
 }
+
+// releasesMax limits suspicion.Releases.
+const releasesMax = 8
 
 // suspects reports whether an instance may run the release of an unsuccessful rollout.
 func (r Record) suspects(v Instance) bool {
-	return r.Suspicion != nil && v.latestStart() > r.Suspicion.First
+	if r.Suspicion == nil || v.latestStart() <= r.Suspicion.First {
+		return false
+	}
+	return v.Release == "" || !v.Served || len(r.Suspicion.Releases) == 0 || slices.Contains(r.Suspicion.Releases, v.Release)
 }
 
 // recordSuspicion updates the record of each service of a restart that has ended. That includes those that it has not reached, because
 // their release was installed too.
 func (s *services) recordSuspicion(p Rollout) {
-	began := p.Steps[0].Since
+	began, last := p.Steps[0].Since, p.Steps[p.Step]
+	hasReachedAll := p.State == RolloutFailed && last.Begun && last.Progress.LacksOnlyAbsent
 	for i, step := range p.Steps {
 		hasNoSuspects := began == 0 || s.wasIdle(p, step)
 		if hasNoSuspects && p.State != RolloutSucceeded {
@@ -32,7 +44,7 @@ func (s *services) recordSuspicion(p Rollout) {
 		}
 
 		s.record(step.Service, func(r *Record) {
-			if p.State == RolloutSucceeded {
+			if p.State == RolloutSucceeded || (hasReachedAll && i <= p.Step) {
 				r.Suspicion, r.Standbys = nil, 0
 				return
 			}
@@ -41,9 +53,33 @@ func (s *services) recordSuspicion(p Rollout) {
 			if wasJudged := step.Begun && step.Canary > 0; wasJudged {
 				doubt.GotThrough = i < p.Step
 			}
+			if p.KnowsPast {
+				doubt = s.withReach(doubt, r.Suspicion == nil, p, step)
+			}
 			r.Suspicion = &doubt
 		})
 	}
+}
+
+// withReach adds to a suspicion how many instances an unsuccessful rollout can have reached, and with which release.
+func (s *services) withReach(doubt suspicion, isFirst bool, p Rollout, step RolloutStep) suspicion {
+	service, _ := s.services.get(step.Service)
+	if isFirst || step.Begun {
+		doubt.Expected = s.expected(service)
+	}
+	if step.Begun {
+		untouched := s.countMembers(step.Service, func(v Instance) bool { return v.Ticket == 0 && v.latestStart() <= doubt.First })
+		doubt.Reached = max(0, s.expected(service)-step.Progress.Absent-untouched)
+	}
+
+	knowsReleases := p.Rules.Release != "" && !p.SawOtherRelease && (isFirst || len(doubt.Releases) > 0)
+	switch {
+	case !knowsReleases || len(doubt.Releases) == releasesMax:
+		doubt.Releases = nil
+	case !slices.Contains(doubt.Releases, p.Rules.Release):
+		doubt.Releases = append(slices.Clip(doubt.Releases), p.Rules.Release)
+	}
+	return doubt
 }
 
 // wasIdle reports whether the service of a step was stopped on purpose. One that the rollout has not reached may be down because of the

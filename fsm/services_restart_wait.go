@@ -43,18 +43,23 @@ func (r restartRun) stopWaiting(c census) {
 	// An instance that starts and does not become ready shows that the platform has not scaled the service down.
 	if isUnready := len(c.starting) > 0 || c.failing > 0 || r.EndedEarly != ""; !isUnready {
 		c = r.giveUpSpares(c)
-		scaledAway := r.s.acceptSignals(c.Service, c.missing(), c.missing())
+		scaledAway := r.s.acceptSignals(c.Service, c.missing()+c.deferred, c.missing()+c.deferred)
 		r.ScaledAway += scaledAway
-		missing = c.missing() - scaledAway
+		r.Absent = max(0, r.Absent-scaledAway)
+		missing = c.missing() - max(0, scaledAway-c.deferred)
 	}
 	if missing <= 0 {
 		return
 	}
 
-	// Nobody can stop a lost instance, so no number of tolerated failures covers one that may still serve the former release.
-	if lost := r.missedLost(c.Service); len(lost) > 0 && len(c.starting) == 0 {
+	r.LacksOnlyAbsent = len(c.outdated) == 0 && c.proven > 0 && missing <= r.Absent && r.Failures == 0 && r.p.Stage == StageWaves
+
+	// Nobody can stop a lost instance, and it may still serve the former release. So tolerated failures cover one only if it was lost
+	// before the step began. The result then names it.
+	isTolerated := r.LacksOnlyAbsent && missing < int(r.p.Rules.HaltAfter)
+	if lost := r.missedLost(c.Service); len(lost) > 0 && len(c.starting) == 0 && !isTolerated {
 		r.Failures = max(r.Failures+1, int(r.p.Rules.HaltAfter))
-		r.p.Failure, r.Shortage = "", sayUnreached(lost)+sayAccept(c.Name)
+		r.p.Failure, r.Shortage = "", sayUnreached(lost)+r.sayWaysOut(missing)
 		r.showMissing(missing, "")
 		return
 	}
@@ -63,7 +68,7 @@ func (r restartRun) stopWaiting(c census) {
 	r.Excused += missing
 	if c.RestartWaitMs > 0 {
 		r.Failures += missing
-		r.p.Failure, r.Shortage = r.sayNotReady(c), c.sayShortage(r.s.expected(c.Service))
+		r.p.Failure, r.Shortage = r.sayNotReady(c), r.sayShortage(c, missing)
 		r.showMissing(missing, cmp.Or(r.p.Failure, "no replacement has started in time"))
 	}
 

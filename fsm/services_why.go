@@ -265,7 +265,7 @@ func (s *services) whyMissing(service Service, missing int) Why {
 // WhyService explains how many instances of a service may stop now, and why not more. It also names a recent crash.
 func (s *services) WhyService(service Service) Why {
 	w := s.whyBudget(service)
-	w.Children = append(w.Children, s.whyCrashed(service.Name)...)
+	w.Children = slices.Concat(w.Children, s.whyCrashed(service.Name), s.whySurplus(service))
 	return w
 }
 
@@ -300,7 +300,10 @@ func (s *services) WhyRollout(p Rollout) Why {
 		w := p.whyEnded(name + " has failed")
 		if p.Failure != "" {
 			w.Next = "Look at that instance's log. Then install the former release or a fix, and start a new rollout."
-		} else if step := p.Steps[p.Step]; step.Progress != nil && step.Progress.Shortage != "" {
+		} else if step := p.Steps[p.Step]; step.Progress != nil && step.Progress.LacksOnlyAbsent {
+			w.Next = fmt.Sprintf("All instances that run have been restarted. If the others will return, retry with --halt-after %d. To lower the "+
+				"expected number for good: quiesce service accept %s", step.Progress.Absent+1, text.Shell(step.Service))
+		} else if step.Progress != nil && step.Progress.Shortage != "" {
 			w.Next = "Look at what starts the missing instances. If they are gone for good: quiesce service accept " + text.Shell(step.Service)
 		}
 		return w

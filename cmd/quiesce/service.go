@@ -173,8 +173,17 @@ func (c *cli) serviceAccept() *cobra.Command {
 	return &cobra.Command{
 		Use:   "accept NAME",
 		Short: "Accept the current number of instances as the expected one",
-		Args:  takes(cobra.ExactArgs(1)),
+		Long: `Accept the current number of instances as the expected one. That also lowers a declared --replicas, and a host that returns does
+not raise it again. For a host that is only down for a while, give the rollout --halt-after instead.`,
+		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			var before api.Service
+			if c.call(cmd.Context(), http.MethodGet, servicePath(args[0]), nil, &before) == nil { // the change reports any error
+				if before.Live[api.StateDraining]+before.Live[api.StateDrained] > 0 {
+					c.say("warning: the accepted number may include instances that are still draining; if they will not return, run the command again afterwards")
+				}
+			}
+
 			if err := c.post(cmd.Context(), servicePath(args[0])+"/accept", struct{}{}, nil); err != nil {
 				return err
 			}

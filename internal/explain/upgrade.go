@@ -62,6 +62,8 @@ var unusedBelow = [...][]string{
 	10: {
 		"An adopted cache cannot invalidate a key with a zero date, more than 255 characters of a column, or more than 1,280 bytes.",
 		"A new leader does not notice that the outbox table was dropped before it began to lead.",
+		"A host that is down keeps a rollout with a canary from restarting any other instance.",
+		"With --release, a retry does not restart an instance that has the release and is not ready.",
 	},
 }
 

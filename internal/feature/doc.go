@@ -35,6 +35,7 @@ const (
 	// keys, and findings that outlast a full history. Its leaders prove that they lead before they write values to a Redis Cluster.
 	Level9 = 9
 
-	// Level10 adds events for the longest keys of adopted caches, and for those with a zero date.
+	// Level10 adds rollouts that know the past of a service, drains that may precede a SIGTERM, events for the longest keys of adopted
+	// caches and for those with a zero date, and the record that a cache has had the outbox table.
 	Level10 = 10
 )

@@ -1,0 +1,125 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/quiescehq/quiesce/internal/text"
+)
+
+// This file finds out in what state a service is when its step begins.
+
+// noteShortage records what the service lacks.
+func (r restartRun) noteShortage(service Service) {
+	record, _ := r.s.records.get(service.Name)
+	r.WasShort = r.s.occupied[service.Name].available < max(r.s.expected(service), record.highest())
+
+	// An instance that an unsuccessful rollout has stopped may be down because of its release, so it goes on filling the canary.
+	r.Absent = max(0, r.s.expected(service)-r.s.members.count(service.Name))
+	if doubt := record.Suspicion; doubt != nil && doubt.Expected == 0 {
+		r.Absent = 0
+	} else if doubt != nil {
+		started := r.s.countMembers(service.Name, func(v Instance) bool { return v.latestStart() > doubt.First })
+		back := max(0, started-max(0, r.s.expected(service)-doubt.Expected)) // the instances of a scale-up have replaced none
+		r.Absent = max(0, r.Absent-max(0, doubt.Reached-back))
+	}
+
+	for _, p := range r.s.held.all(service.Name) {
+		v, _ := r.s.instances.get(p.name)
+		r.AbsentAt = max(r.AbsentAt, v.AwaitedUntil)
+	}
+}
+
+// hasGoneDown reports whether a service that seems idle has lost its instances otherwise than on purpose. One of them has crashed and was
+// not replaced, or the last one has ended by itself while the rollout worked on earlier services.
+func (r restartRun) hasGoneDown(service Service) bool {
+	ended := r.s.lastEnded(service.Name)
+	if len(ended) == 0 || r.s.expected(service) == 0 || service.RestartWaitMs == 0 {
+		return false
+	}
+
+	hasCrashed := func(v Instance) bool { return v.Crash != "" && v.Counted && v.Successor == "" }
+	wasRunning := r.p.Step > 0 && !r.step.WasStopped
+	endedByItself := ended[0].Ticket == 0 && !ended[0].finished(IntentRemove)
+	return (wasRunning && endedByItself) || slices.ContainsFunc(ended, hasCrashed)
+}
+
+// isIdle reports whether a service has no instance because it was stopped on purpose, or has never run. Otherwise its platform is
+// about to start one.
+func (s *services) isIdle(service Service) bool {
+	if s.members.count(service.Name) > 0 {
+		return false
+	}
+
+	record, _ := s.records.get(service.Name)
+	isDownSinceFailure := record.Suspicion != nil && s.missing(service) > 0
+	missesLost := slices.ContainsFunc(s.mayStillRun(service.Name), func(v Instance) bool { return s.missed(service, v) })
+	if isDownSinceFailure || missesLost {
+		return false
+	}
+
+	ended := s.lastEnded(service.Name)
+	if len(ended) == 0 {
+		return true
+	}
+	last := ended[0]
+	isRestarting := last.AwaitedUntil != 0 && !last.signalled()
+	wasAccepted := last.Counted && s.expected(service) == 0
+	return !isRestarting && (last.Crash == "" || wasAccepted)
+}
+
+// lastEnded returns the ended instances of a service that the state still has, the latest first.
+func (s *services) lastEnded(service string) (ended []Instance) {
+	s.instances.ascend("", func(_ string, v Instance) bool {
+		if v.Service == service && !v.State.Live() {
+			ended = append(ended, v)
+		}
+		return true
+	})
+	slices.SortFunc(ended, func(a, b Instance) int {
+		return cmp.Or(cmp.Compare(b.EndedAt, a.EndedAt), cmp.Compare(b.Incarnation, a.Incarnation))
+	})
+	return ended
+}
+
+// stillCounted returns how many removed instances are draining during a rollout with KnowsPast. The end of each will lower the expected
+// number, so until then that number must include them beside an instance that has joined.
+func (s *services) stillCounted(service string) int {
+	if s.occupied[service].leaving == 0 {
+		return 0
+	}
+	if p, _ := s.rollouts.get(s.working[service]); !p.KnowsPast {
+		return 0
+	}
+	return s.countMembers(service, func(v Instance) bool { return v.Counted && countOf(v).leaving > 0 })
+}
+
+func (s *services) countMembers(service string, counts func(Instance) bool) (n int) {
+	s.Members(service, func(v Instance) bool {
+		if counts(v) {
+			n++
+		}
+		return true
+	})
+	return n
+}
+
+// surplusReportedAfterMs is longer than a platform runs an instance beside its replacement.
+const surplusReportedAfterMs = 10 * 60 * 1000
+
+// whySurplus explains that a service has long run more instances than were declared.
+func (s *services) whySurplus(service Service) []Why {
+	lasting := s.countMembers(service.Name, func(v Instance) bool {
+		return v.Available() && v.History[0].At+surplusReportedAfterMs <= s.counters.Now
+	})
+	if service.Replicas == 0 || lasting <= int(service.Replicas) {
+		return nil
+	}
+
+	return []Why{{
+		Text: fmt.Sprintf("%s have run for ten minutes or more, but only %d are declared, so a rollout can succeed without the others.",
+			instances(lasting), service.Replicas),
+		Next: fmt.Sprintf("quiesce service set %s --replicas %d", text.Shell(service.Name), lasting),
+	}}
+}
