@@ -362,6 +362,9 @@ func cachePrecedesOutboxTable(s *scene) string {
 	if s.redis.Do("EXISTS", "row:1") != int64(1) {
 		s.t.Error("the new table has cost the key of an unchanged row")
 	}
+
+	s.quiesce("cache rm @", 0) // the keys of an adopted cache are not ours to remove
+	s.added = false
 	return healed
 }
 
