@@ -17,12 +17,13 @@ type hostFleet struct {
 	t     *testing.T
 	shell harness.Shell
 	loops map[int]*harness.Process
+	env   string // further variables of the hosts
 }
 
 const deployWeb = "quiesce rollout new --service web --canary 1 --observe 1s --start --watch"
 
-func newHostFleet(t *testing.T, hosts int, budget string) hostFleet {
-	f := hostFleet{t: t, shell: harness.Start(t, harness.Options{Nodes: 1}).Shell(), loops: map[int]*harness.Process{}}
+func newHostFleet(t *testing.T, hosts int, budget string, env ...string) hostFleet {
+	f := hostFleet{t: t, shell: harness.Start(t, harness.Options{Nodes: 1}).Shell(), loops: map[int]*harness.Process{}, env: strings.Join(env, " ")}
 	f.shell.Must(t, "quiesce service set web --min-ready 1s --restart-wait 8s --lost-wait 8s "+budget)
 	f.shell.Write(t, "release", "v1")
 	for host := range hosts {
@@ -38,9 +39,9 @@ func (f hostFleet) start(host int) {
 		f.t.Fatal(err)
 	}
 
-	script := fmt.Sprintf(`while [[ ! -e away.%[1]d ]]; do export QUIESCE_RELEASE=$(<release) QUIESCE_INSTANCE=w%[1]d
+	script := fmt.Sprintf(`while [[ ! -e away.%[1]d ]]; do export QUIESCE_RELEASE=$(<release) QUIESCE_INSTANCE=w%[1]d %[4]s
 		fault=$(cat fault.$QUIESCE_RELEASE.%[1]d 2>/dev/null || echo none)
-		if [[ $fault != "does not start" ]]; then %[2]s=$fault %[3]s || true; fi; sleep 0.2; done`, host, envRelease, underRun)
+		if [[ $fault != "does not start" ]]; then %[2]s=$fault %[3]s || true; fi; sleep 0.2; done`, host, envRelease, underRun, f.env)
 	loop := f.shell.Start(f.t, script, program, harness.FreeAddr(f.t))
 	f.t.Cleanup(func() { _ = syscall.Kill(-loop.PID(), syscall.SIGKILL) })
 	f.loops[host] = loop
@@ -93,7 +94,7 @@ func TestRollout_RetryRestartsTheCanaryWhoseSecretWasMissing(t *testing.T) {
 func TestRollout_ScaleDownByAHookFailsNoGoodRelease(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	f := newHostFleet(t, 3, "--min-available 1")
+	f := newHostFleet(t, 3, "--min-available 1", "KUBERNETES_SERVICE_HOST=127.0.0.1")
 
 	// This is the hook of worker.yaml. The instance ends with its drain, and so gets no SIGTERM.
 	f.shell.Must(t, `touch away.2; quiesce instance drain web/w2 --wait=granted --within 120s --intent restart --reason "pod deleted"`)

@@ -83,7 +83,7 @@ type Instance struct {
 	MayScaleAway     bool   `cbor:"62,keyasint,omitempty" json:",omitempty"` // its SIGTERM is recorded, see services_autoscaler.go
 	Release          string `cbor:"63,keyasint,omitempty" json:",omitempty"` // as it has reported it; empty if it has not
 	MayBeNew         bool   `cbor:"64,keyasint,omitempty" json:",omitempty"` // FirstIncarnation is only assumed, because it has the name of a lost instance
-	MayPrecedeSignal bool   `cbor:"65,keyasint,omitempty" json:",omitempty"` // a hook may have asked for its drain, so it can end before its SIGTERM
+	MayPrecedeSignal bool   `cbor:"65,keyasint,omitempty" json:",omitempty"` // a preStop hook may have asked for its drain, so it can end before its SIGTERM
 
 	Keys        []RowRef           `cbor:"36,keyasint,omitempty"` // rows whose cache entries may be stale, as it reported at its end
 	Notes       []string           `cbor:"37,keyasint,omitempty"` // other unfinished work that it reported

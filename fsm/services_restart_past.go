@@ -10,10 +10,28 @@ import (
 
 // This file finds out in what state a service is when its step begins.
 
-// noteShortage records what the service lacks.
-func (r restartRun) noteShortage(service Service) {
+// noteStuck records the instances that have the release and do not serve, because their configuration may have been mended since.
+func (r restartRun) noteStuck(service Service) {
 	record, _ := r.s.records.get(service.Name)
-	r.WasShort = r.s.occupied[service.Name].available < max(r.s.expected(service), record.highest())
+	available := r.s.occupied[service.Name].available
+	r.s.Members(service.Name, func(v Instance) bool {
+		// An instance may simply be starting, unless an unsuccessful rollout has waited for its release already.
+		isRetried := record.suspects(v) && len(record.Suspicion.Former) > 0 && !record.Suspicion.clears(v)
+		isOverdue := isRetried || v.History[0].At+service.RestartWaitMs <= r.s.counters.Now
+		isStuck := v.Failing != "" || (!v.Served && isOverdue)
+
+		// Beside a complete service, it is rather a standby.
+		isNeeded := available < r.s.expected(service) || (record.suspects(v) && available < record.highest())
+		if v.Release == r.p.Rules.Release && v.Release != "" && isStuck && isNeeded && len(r.Stuck) < RolloutTargetsMax {
+			r.Stuck = append(r.Stuck, v.started())
+		}
+		return true
+	})
+}
+
+// noteAbsent records how many instances the service lacks for other reasons than a release.
+func (r restartRun) noteAbsent(service Service) {
+	record, _ := r.s.records.get(service.Name)
 
 	// An instance that an unsuccessful rollout has stopped may be down because of its release, so it goes on filling the canary.
 	r.Absent = max(0, r.s.expected(service)-r.s.members.count(service.Name))
@@ -21,7 +39,10 @@ func (r restartRun) noteShortage(service Service) {
 		r.Absent = 0
 	} else if doubt != nil {
 		started := r.s.countMembers(service.Name, func(v Instance) bool { return v.latestStart() > doubt.First })
-		back := max(0, started-max(0, r.s.expected(service)-doubt.Expected)) // the instances of a scale-up have replaced none
+		withFormer := r.s.countMembers(service.Name, func(v Instance) bool { return v.latestStart() > doubt.First && doubt.clears(v) })
+
+		// Neither the instances of a scale-up nor absent hosts that have returned have replaced a stopped one.
+		back := max(0, started-max(0, r.s.expected(service)-doubt.Expected)-min(withFormer, doubt.Absent))
 		r.Absent = max(0, r.Absent-max(0, doubt.Reached-back))
 	}
 
@@ -31,8 +52,8 @@ func (r restartRun) noteShortage(service Service) {
 	}
 }
 
-// hasGoneDown reports whether a service that seems idle has lost its instances otherwise than on purpose. One of them has crashed and was
-// not replaced, or the last one has ended by itself while the rollout worked on earlier services.
+// hasGoneDown reports whether a service that seems idle has lost its instances otherwise than on purpose. One of them has crashed and
+// the last one was scaled away, or the last one has ended by itself while the rollout worked on earlier services.
 func (r restartRun) hasGoneDown(service Service) bool {
 	ended := r.s.lastEnded(service.Name)
 	if len(ended) == 0 || r.s.expected(service) == 0 || service.RestartWaitMs == 0 {
@@ -42,7 +63,8 @@ func (r restartRun) hasGoneDown(service Service) bool {
 	hasCrashed := func(v Instance) bool { return v.Crash != "" && v.Counted && v.Successor == "" }
 	wasRunning := r.p.Step > 0 && !r.step.WasStopped
 	endedByItself := ended[0].Ticket == 0 && !ended[0].finished(IntentRemove)
-	return (wasRunning && endedByItself) || slices.ContainsFunc(ended, hasCrashed)
+	wasStopped := ended[0].signalled() && !ended[0].removed() && !service.isAutoscaled()
+	return (wasRunning && endedByItself) || (!wasStopped && slices.ContainsFunc(ended, hasCrashed))
 }
 
 // isIdle reports whether a service has no instance because it was stopped on purpose, or has never run. Otherwise its platform is

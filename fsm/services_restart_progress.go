@@ -12,6 +12,7 @@ type progress struct {
 
 	Unrecovered []string `cbor:"34,keyasint,omitempty" json:",omitempty"` // names of the failed instances that the service still lacks
 	Overtaken   []string `cbor:"35,keyasint,omitempty" json:",omitempty"` // ids of starting instances for which no other may stand in
+	Stuck       []uint64 `cbor:"36,keyasint,omitempty" json:",omitempty"` // starts of the processes that have the release, and are outdated nevertheless
 }
 
 // tallies is the part of a progress that can be compared with ==.
@@ -21,7 +22,6 @@ type tallies struct {
 	SuspectsJoin bool `cbor:"2,keyasint,omitempty"`                    // the canary is complete only when no outdated suspect is left
 	IsIdle       bool `cbor:"3,keyasint,omitempty"`                    // the service was stopped on purpose, so it wants no instance
 	CompleteAt   int  `cbor:"4,keyasint,omitempty"`                    // the serving instances before the first drain if none was lacking, and otherwise 0
-	WasShort     bool `cbor:"27,keyasint,omitempty" json:",omitempty"` // the service lacked an available instance
 
 	// A batch is the canary or a wave. It ends when nothing is owed.
 	Stopped          int    `cbor:"5,keyasint,omitempty"`  // drains that the step has asked for
@@ -74,13 +74,13 @@ func (g *progress) clone() *progress {
 		return &progress{}
 	}
 	return &progress{tallies: g.tallies, Failed: slices.Clone(g.Failed), Spared: slices.Clone(g.Spared), Lost: slices.Clone(g.Lost),
-		Recycled: slices.Clone(g.Recycled), Unrecovered: slices.Clone(g.Unrecovered), Overtaken: slices.Clone(g.Overtaken)}
+		Recycled: slices.Clone(g.Recycled), Unrecovered: slices.Clone(g.Unrecovered), Overtaken: slices.Clone(g.Overtaken), Stuck: slices.Clone(g.Stuck)}
 }
 
 func (g *progress) equal(other *progress) bool {
 	return other != nil && g.tallies == other.tallies && slices.Equal(g.Failed, other.Failed) && slices.Equal(g.Spared, other.Spared) &&
 		slices.Equal(g.Lost, other.Lost) && slices.Equal(g.Recycled, other.Recycled) && slices.Equal(g.Unrecovered, other.Unrecovered) &&
-		slices.Equal(g.Overtaken, other.Overtaken)
+		slices.Equal(g.Overtaken, other.Overtaken) && slices.Equal(g.Stuck, other.Stuck)
 }
 
 // recount takes a census, and stores what follows from it. No other function changes the progress because of a count.

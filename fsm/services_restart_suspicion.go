@@ -18,18 +18,22 @@ type suspicion struct {
 	// Only rollouts with KnowsPast set these.
 	Reached  int      `cbor:"6,keyasint,omitempty" json:",omitempty"` // the instances that had started since or were down at the end, without the absent ones
 	Expected int      `cbor:"8,keyasint,omitempty" json:",omitempty"` // the expected number at that end; 0 if Reached is unknown
-	Releases []string `cbor:"7,keyasint,omitempty" json:",omitempty"` // that they have named; none if one may have installed any
+	Absent   int      `cbor:"9,keyasint,omitempty" json:",omitempty"` // at that end
+	Former   []string `cbor:"7,keyasint,omitempty" json:",omitempty"` // the releases that ran before; none if a rollout may have installed any
 }
 
-// releasesMax limits suspicion.Releases.
-const releasesMax = 8
+// formerMax limits suspicion.Former.
+const formerMax = 8
+
+// clears reports whether an instance has a release that ran before the unsuccessful rollouts.
+func (doubt suspicion) clears(v Instance) bool { return slices.Contains(doubt.Former, v.Release) }
 
 // suspects reports whether an instance may run the release of an unsuccessful rollout.
 func (r Record) suspects(v Instance) bool {
 	if r.Suspicion == nil || v.latestStart() <= r.Suspicion.First {
 		return false
 	}
-	return v.Release == "" || !v.Served || len(r.Suspicion.Releases) == 0 || slices.Contains(r.Suspicion.Releases, v.Release)
+	return !v.Served || !r.Suspicion.clears(v)
 }
 
 // recordSuspicion updates the record of each service of a restart that has ended. That includes those that it has not reached, because
@@ -61,7 +65,7 @@ func (s *services) recordSuspicion(p Rollout) {
 	}
 }
 
-// withReach adds to a suspicion how many instances an unsuccessful rollout can have reached, and with which release.
+// withReach adds to a suspicion how many instances an unsuccessful rollout can have reached, and which releases it has not installed.
 func (s *services) withReach(doubt suspicion, isFirst bool, p Rollout, step RolloutStep) suspicion {
 	service, _ := s.services.get(step.Service)
 	if isFirst || step.Begun {
@@ -70,14 +74,18 @@ func (s *services) withReach(doubt suspicion, isFirst bool, p Rollout, step Roll
 	if step.Begun {
 		untouched := s.countMembers(step.Service, func(v Instance) bool { return v.Ticket == 0 && v.latestStart() <= doubt.First })
 		doubt.Reached = max(0, s.expected(service)-step.Progress.Absent-untouched)
+		doubt.Absent = step.Progress.Absent
 	}
 
-	knowsReleases := p.Rules.Release != "" && !p.SawOtherRelease && (isFirst || len(doubt.Releases) > 0)
-	switch {
-	case !knowsReleases || len(doubt.Releases) == releasesMax:
-		doubt.Releases = nil
-	case !slices.Contains(doubt.Releases, p.Rules.Release):
-		doubt.Releases = append(slices.Clip(doubt.Releases), p.Rules.Release)
+	s.Members(step.Service, func(v Instance) bool {
+		if isFirst && v.latestStart() <= doubt.First && v.Release != "" && !doubt.clears(v) {
+			doubt.Former = append(doubt.Former, v.Release)
+		}
+		return isFirst && len(doubt.Former) < formerMax
+	})
+	mayBeInstalled := func(release string) bool { return release == p.Rules.Release || p.Rules.Release == "" || p.SawOtherRelease }
+	if doubt.Former = slices.DeleteFunc(slices.Clone(doubt.Former), mayBeInstalled); len(doubt.Former) == 0 {
+		doubt.Former = nil // as a snapshot restores it
 	}
 	return doubt
 }

@@ -367,7 +367,7 @@ func (s *services) Outline(rules RolloutRules) (Rollout, Result) { return s.draf
 func (s *services) Estimate(p Rollout) Estimate {
 	var out Estimate
 	for i, step := range p.Steps {
-		plan := s.planStep(p.Rules, step.Service)
+		plan := s.planStep(p.Rules, step.Service, 0)
 		e := s.estimateStep(p.Rules, step.Service, plan)
 		if plan.wasPassed {
 			e.SuspectsIn = s.firstWithSuspects(p.Rules, p.Steps[i+1:])
