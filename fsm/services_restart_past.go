@@ -10,23 +10,26 @@ import (
 
 // This file finds out in what state a service is when its step begins.
 
-// noteStuck records the instances that have the release and do not serve, because their configuration may have been mended since.
+// noteStuck records the suspects that have the release and do not serve, because their configuration may have been mended since.
 func (r restartRun) noteStuck(service Service) {
+	// Beside a complete service, such an instance is rather a standby.
 	record, _ := r.s.records.get(service.Name)
-	available := r.s.occupied[service.Name].available
-	r.s.Members(service.Name, func(v Instance) bool {
-		// An instance may simply be starting, unless an unsuccessful rollout has waited for its release already.
-		isRetried := record.suspects(v) && len(record.Suspicion.Former) > 0 && !record.Suspicion.clears(v)
-		isOverdue := isRetried || v.History[0].At+service.RestartWaitMs <= r.s.counters.Now
-		isStuck := v.Failing != "" || (!v.Served && isOverdue)
+	if r.p.Rules.Release == "" || r.s.occupied[service.Name].available >= max(r.s.expected(service), record.highest()) {
+		return
+	}
 
-		// Beside a complete service, it is rather a standby.
-		isNeeded := available < r.s.expected(service) || (record.suspects(v) && available < record.highest())
-		if v.Release == r.p.Rules.Release && v.Release != "" && isStuck && isNeeded && len(r.Stuck) < RolloutTargetsMax {
+	r.s.Members(service.Name, func(v Instance) bool {
+		isRetried := v.Release == r.p.Rules.Release && record.suspects(v) && !record.Suspicion.clears(v)
+		if isRetried && (v.Failing != "" || !v.Served) {
 			r.Stuck = append(r.Stuck, v.started())
 		}
-		return true
+		return len(r.Stuck) < RolloutTargetsMax
 	})
+}
+
+// lacks returns how many of a service's expected instances do not run.
+func (s *services) lacks(service Service) int {
+	return max(0, s.expected(service)-s.members.count(service.Name))
 }
 
 // noteAbsent records how many instances the service lacks for other reasons than a release.
@@ -34,7 +37,7 @@ func (r restartRun) noteAbsent(service Service) {
 	record, _ := r.s.records.get(service.Name)
 
 	// An instance that an unsuccessful rollout has stopped may be down because of its release, so it goes on filling the canary.
-	r.Absent = max(0, r.s.expected(service)-r.s.members.count(service.Name))
+	r.Absent = r.s.lacks(service)
 	if doubt := record.Suspicion; doubt != nil && doubt.Expected == 0 {
 		r.Absent = 0
 	} else if doubt != nil {
@@ -46,13 +49,18 @@ func (r restartRun) noteAbsent(service Service) {
 		r.Absent = max(0, r.Absent-max(0, doubt.Reached-back))
 	}
 
+	// The release of a later service is installed while the earlier ones are restarted.
+	if r.p.Step > 0 {
+		r.Absent = min(r.Absent, r.step.Lacked)
+	}
+
 	for _, p := range r.s.held.all(service.Name) {
 		v, _ := r.s.instances.get(p.name)
 		r.AbsentAt = max(r.AbsentAt, v.AwaitedUntil)
 	}
 }
 
-// hasGoneDown reports whether a service that seems idle has lost its instances otherwise than on purpose. One of them has crashed and
+// hasGoneDown reports whether a service that seems idle has lost its instances otherwise than on purpose. One of them has just crashed and
 // the last one was scaled away, or the last one has ended by itself while the rollout worked on earlier services.
 func (r restartRun) hasGoneDown(service Service) bool {
 	ended := r.s.lastEnded(service.Name)
@@ -60,11 +68,13 @@ func (r restartRun) hasGoneDown(service Service) bool {
 		return false
 	}
 
-	hasCrashed := func(v Instance) bool { return v.Crash != "" && v.Counted && v.Successor == "" }
+	mayComeBack := func(v Instance) bool {
+		return v.Crash != "" && v.Counted && v.Successor == "" && r.s.counters.Now < v.EndedAt+service.RestartWaitMs
+	}
 	wasRunning := r.p.Step > 0 && !r.step.WasStopped
 	endedByItself := ended[0].Ticket == 0 && !ended[0].finished(IntentRemove)
-	wasStopped := ended[0].signalled() && !ended[0].removed() && !service.isAutoscaled()
-	return (wasRunning && endedByItself) || (!wasStopped && slices.ContainsFunc(ended, hasCrashed))
+	mayBeScaledAway := ended[0].Rollout == 0 && (ended[0].removed() || ended[0].signalled())
+	return (wasRunning && endedByItself) || (mayBeScaledAway && slices.ContainsFunc(ended, mayComeBack))
 }
 
 // isIdle reports whether a service has no instance because it was stopped on purpose, or has never run. Otherwise its platform is

@@ -51,6 +51,17 @@ func TestPast_PausedCanaryOfAFailedRolloutStillFillsTheCanary(t *testing.T) {
 	h.wantHosts(RolloutRunning, "")
 }
 
+func TestPast_PausedCanaryThatGotTheReleaseByHandHoldsTheRollout(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 4, MaxUnavailable: 2}, 4)
+	h.release = "v2"
+	h.restart(0)
+	h.do(PauseInstance{ID: h.current[0]})
+
+	h.startAnother(RolloutRules{Release: "v2", Canary: 1})
+	h.wantHosts(RolloutRunning, "")
+}
+
 func TestPast_OnlyARetryRestartsAnInstanceThatIsStarting(t *testing.T) {
 	t.Parallel()
 	for release, draining := range map[string][]int{"v1": {0}, "v2": {2}} {
@@ -63,6 +74,36 @@ func TestPast_OnlyARetryRestartsAnInstanceThatIsStarting(t *testing.T) {
 		h.startAnother(RolloutRules{Release: release, Wave: 1})
 		h.wantHosts(RolloutRunning, "", draining...)
 	}
+}
+
+func TestPast_FailingInstanceIsNotStuckWithoutAnUnsuccessfulRollout(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 2}, 2)
+	h.failReadyCheck(0)
+
+	h.startAnother(RolloutRules{Release: "v1"})
+	h.wantHosts(RolloutRunning, "")
+}
+
+func TestPast_HostThatGoesDownDuringAnEarlierStepFillsTheCanary(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 4, MaxUnavailable: 2, DependsOn: []string{"api"}}, 4)
+	startAPI := func(id string) {
+		h.do(RegisterInstance{ID: id, Session: id, Service: "api", Name: "a", TTLMs: 10_000})
+		h.do(SetInstanceReady{ID: id, Incarnation: h.incarnation(id)})
+		h.pass(MinReadyDefaultMs)
+	}
+	startAPI("a1")
+	h.rollout = must(t, h.State, started(RolloutRules{Services: []string{"api", "svc"}, Intent: RolloutRestart, Canary: 1})).Rollout.ID
+
+	h.sigterm(3)
+	h.pass(RestartWaitDefaultMs)
+	finish(t, h.State, "a1")
+	startAPI("a2")
+	if p, _ := h.Rollout(h.rollout); p.Step != 1 {
+		t.Fatalf("got the step %d, want that of svc", p.Step)
+	}
+	h.wantHosts(RolloutRunning, "")
 }
 
 func TestPast_DrainByHandIsNoScaleDownOutsideKubernetes(t *testing.T) {
@@ -92,6 +133,22 @@ func TestPast_OnlyTheFormerReleaseClearsASuspect(t *testing.T) {
 	}
 }
 
+func TestPast_UnnamedRolloutClearsTheFormerReleaseUnlessItHasInstalledThat(t *testing.T) {
+	t.Parallel()
+	for installed, draining := range map[string]int{"v1": 0, "v2": 1} {
+		h := newHosts(t, PutService{Replicas: 4}, 4)
+		h.release = installed
+		h.startAnother(RolloutRules{Canary: 1, ObserveMs: testObserveMs})
+		h.restart(0)
+		h.do(CancelRollout{ID: h.rollout})
+		h.release = "v1"
+		h.restart(0)
+
+		h.startAnother(RolloutRules{Canary: 1})
+		h.wantHosts(RolloutRunning, "", draining)
+	}
+}
+
 func TestPast_HostThatReturnsDoesNotStandInForADeadCanary(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, PutService{Replicas: 5, MaxUnavailable: 3}, 5)
@@ -107,15 +164,15 @@ func TestPast_HostThatReturnsDoesNotStandInForADeadCanary(t *testing.T) {
 	h.wantHosts(RolloutRunning, "")
 }
 
-func TestPast_ServiceThatIsStoppedAfterACrashIsSkipped(t *testing.T) {
+func TestPast_StoppedServiceIsSkippedUnlessACrashedInstanceMayComeBack(t *testing.T) {
 	t.Parallel()
-	for state, service := range map[RolloutState]PutService{RolloutSucceeded: {Replicas: 2}, RolloutRunning: {MinAvailable: 1}} {
-		h := newHosts(t, service, 2)
+	for state, afterMs := range map[RolloutState]uint64{RolloutSucceeded: RestartWaitDefaultMs, RolloutRunning: 1000} {
+		h := newHosts(t, PutService{Replicas: 2}, 2)
 		h.do(DrainInstance{ID: h.current[0], Incarnation: h.incarnation(h.current[0]), Intent: IntentRestart, KillInMs: 1, Crash: "exit code 1"})
 		h.exit(0)
 		h.pass(1000)
 		h.sigterm(1)
-		h.pass(RestartWaitDefaultMs)
+		h.pass(afterMs)
 
 		h.startAnother(RolloutRules{})
 		h.wantHosts(state, "")

@@ -77,17 +77,34 @@ func (s *services) withReach(doubt suspicion, isFirst bool, p Rollout, step Roll
 		doubt.Absent = step.Progress.Absent
 	}
 
-	s.Members(step.Service, func(v Instance) bool {
-		if isFirst && v.latestStart() <= doubt.First && v.Release != "" && !doubt.clears(v) {
-			doubt.Former = append(doubt.Former, v.Release)
-		}
-		return isFirst && len(doubt.Former) < formerMax
-	})
-	mayBeInstalled := func(release string) bool { return release == p.Rules.Release || p.Rules.Release == "" || p.SawOtherRelease }
-	if doubt.Former = slices.DeleteFunc(slices.Clone(doubt.Former), mayBeInstalled); len(doubt.Former) == 0 {
-		doubt.Former = nil // as a snapshot restores it
-	}
+	doubt.Former = s.formerReleases(doubt, isFirst, p, step.Service)
 	return doubt
+}
+
+// formerReleases returns the releases that ran before the first unsuccessful rollout, and that none has installed. A rollout that changes
+// only the configuration installs such a release again.
+func (s *services) formerReleases(doubt suspicion, isFirst bool, p Rollout, service string) (former []string) {
+	ranBefore, installed := slices.Clone(doubt.Former), []string{}
+	if p.Rules.Release != "" {
+		installed = append(installed, p.Rules.Release)
+	}
+	s.instances.ascend("", func(_ string, v Instance) bool {
+		switch {
+		case v.Service != service || v.Release == "":
+		case v.latestStart() > p.Steps[0].Since:
+			installed = append(installed, v.Release)
+		case isFirst && (v.State.Live() || v.Rollout == p.ID):
+			ranBefore = append(ranBefore, v.Release)
+		}
+		return true
+	})
+
+	for _, release := range ranBefore {
+		if len(installed) > 0 && !slices.Contains(installed, release) && !slices.Contains(former, release) && len(former) < formerMax {
+			former = append(former, release)
+		}
+	}
+	return former
 }
 
 // wasIdle reports whether the service of a step was stopped on purpose. One that the rollout has not reached may be down because of the

@@ -34,6 +34,14 @@ func (r restartRun) updateWait(c census) {
 	}
 }
 
+// awaitStandby extends a wait, once, because the platform has restarted what may be a standby that had come in time.
+func (r restartRun) awaitStandby() {
+	service, _ := r.s.services.get(r.step.Service)
+	if record, _ := r.s.records.get(service.Name); record.Standbys > 0 && r.DueAt != 0 && !r.IsExtended {
+		r.DueAt, r.IsExtended = max(r.DueAt, r.s.counters.Now+service.RestartWaitMs), true
+	}
+}
+
 // stopWaiting decides what it means that instances have not come.
 func (r restartRun) stopWaiting(c census) {
 	missing := c.missing()
