@@ -214,7 +214,14 @@ func pipelineAfterChangeToBytes(s *scene) string {
 	s.redis.Do("DEL", "item:"+id) // the application has gone over to the new form
 	s.redis.Do("SET", "item:"+strings.ReplaceAll(id, "-", ""), "opaque", "EX", 3600)
 	deploy("keep: ['item:next']")
-	s.awaitText("the barrier", func() string { return fmt.Sprint("exit ", s.run(s.t, "quiesce cache wait --within 5s").Code) }, "exit 0")
+	s.table = "items"
+	if why := s.printing("why cache/items")(); strings.Contains(why, "written for another type") {
+		s.quiesce("source triggers items --apply", 0)
+	}
+	s.awaitText("the barrier", func() string {
+		return fmt.Sprint("answered: ", s.run(s.t, "quiesce cache wait --within 5s").Code == 0 || s.isHeldByRebuild("items"), "\n",
+			s.printing("why")())
+	}, "answered: true")
 	return reported
 }
 

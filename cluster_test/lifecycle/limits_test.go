@@ -144,7 +144,12 @@ func (c limitCase) play(s *scene, how setting) string {
 		s.quiesce("outbox resume --source main", 0)
 	}
 
-	s.awaitWithoutPerson()
+	if !s.awaitWithoutPerson() {
+		if !c.isMigration || s.redis.Do("EXISTS", c.draft()) != int64(1) {
+			s.t.Errorf("a person is needed without a migration, or the draft is gone:\n%s", s.printing("why")())
+		}
+		return reported
+	}
 	s.t.Logf("the barrier was true after %s; %s", time.Since(began).Round(100*time.Millisecond), s.peakMemory())
 
 	// Triggers cannot tell a rebuilt table from a truncated one.
@@ -201,17 +206,33 @@ func (c limitCase) addCaches(s *scene, rows map[string]string) {
 	s.quiesce("cache wait", 0)
 }
 
-// awaitWithoutPerson waits until all barriers are true, and fails as soon as a cache asks for a person.
-func (s *scene) awaitWithoutPerson() {
+// awaitWithoutPerson waits until all barriers are true, and fails as soon as a cache asks for a person. It returns false in the one case
+// in which that is a stated limit.
+func (s *scene) awaitWithoutPerson() bool {
 	s.t.Helper()
 	for began := time.Now(); s.run(s.t, "quiesce cache wait --within 5s").Code != 0; {
 		status := s.printing("cache status -o json")()
 		asksPerson := slices.ContainsFunc([]string{api.CacheAwaitsApproval, api.CacheTableChanged, api.CacheChangesMissed, api.CacheDeadLetters},
 			func(reason string) bool { return strings.Contains(status, `"`+reason+`"`) })
+		if asksPerson && s.isHeldByRebuild("adopted") {
+			return false
+		}
 		if asksPerson || time.Since(began) > caseMax {
 			s.t.Fatalf("the caches do not become current by themselves:\n%s", s.printing("why")())
 		}
 	}
+	return true
+}
+
+// isHeldByRebuild reports whether an adopted cache asks for a repair, because triggers cannot tell a rebuilt table from a truncated one.
+// MySQL rebuilds a table to move a column.
+func (s *scene) isHeldByRebuild(cache string) bool {
+	if s.way != api.WayTrigger {
+		return false
+	}
+
+	why := s.printing("why cache/" + cache)()
+	return strings.Contains(why, "truncated, restored or rebuilt") && strings.Contains(why, "quiesce cache repair "+cache)
 }
 
 func (s *scene) forgetPeakMemory() {
