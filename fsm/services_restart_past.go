@@ -18,9 +18,11 @@ func (r restartRun) noteStuck(service Service) {
 		return
 	}
 
+	// Instances that have served may fail their check together for a moment, so no more of them are restarted than a canary has.
+	failingMax := max(1, r.s.planStep(r.p.Rules, service.Name, r.Absent).canarySize)
 	r.s.Members(service.Name, func(v Instance) bool {
 		isRetried := v.Release == r.p.Rules.Release && record.suspects(v) && !record.Suspicion.clears(v)
-		if isRetried && (v.Failing != "" || !v.Served) {
+		if isRetried && (!v.Served || (v.Failing != "" && len(r.Stuck) < failingMax)) {
 			r.Stuck = append(r.Stuck, v.started())
 		}
 		return len(r.Stuck) < RolloutTargetsMax

@@ -76,6 +76,22 @@ func TestPast_OnlyARetryRestartsAnInstanceThatIsStarting(t *testing.T) {
 	}
 }
 
+func TestPast_RetryDuringAShortOutageRestartsOnlyOneInstance(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 3}, 3)
+	h.release = "v2"
+	h.startAnother(RolloutRules{Release: "v2"})
+	h.restart(0)
+	h.do(CancelRollout{ID: h.rollout})
+	h.restart(1, 2)
+	for host := range 3 {
+		h.failReadyCheck(host)
+	}
+
+	h.startAnother(RolloutRules{Release: "v2"})
+	h.wantHosts(RolloutRunning, "", 0)
+}
+
 func TestPast_FailingInstanceIsNotStuckWithoutAnUnsuccessfulRollout(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, PutService{Replicas: 2}, 2)

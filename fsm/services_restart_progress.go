@@ -18,10 +18,10 @@ type progress struct {
 // tallies is the part of a progress that can be compared with ==.
 type tallies struct {
 	// These are set when the step begins.
-	CanarySize   int  `cbor:"1,keyasint,omitempty"`                    // without the suspects
-	SuspectsJoin bool `cbor:"2,keyasint,omitempty"`                    // the canary is complete only when no outdated suspect is left
-	IsIdle       bool `cbor:"3,keyasint,omitempty"`                    // the service was stopped on purpose, so it wants no instance
-	CompleteAt   int  `cbor:"4,keyasint,omitempty"`                    // the serving instances before the first drain if none was lacking, and otherwise 0
+	CanarySize   int  `cbor:"1,keyasint,omitempty"` // without the suspects
+	SuspectsJoin bool `cbor:"2,keyasint,omitempty"` // the canary is complete only when no outdated suspect is left
+	IsIdle       bool `cbor:"3,keyasint,omitempty"` // the service was stopped on purpose, so it wants no instance
+	CompleteAt   int  `cbor:"4,keyasint,omitempty"` // the serving instances before the first drain if none was lacking, and otherwise 0
 
 	// A batch is the canary or a wave. It ends when nothing is owed.
 	Stopped          int    `cbor:"5,keyasint,omitempty"`  // drains that the step has asked for
@@ -48,6 +48,9 @@ type tallies struct {
 	IsExtended bool   `cbor:"21,keyasint,omitempty"` // for an instance that was starting
 	EndedEarly string `cbor:"15,keyasint,omitempty"` // the name of the last new instance that ended before it was ready
 	Shortage   string `cbor:"16,keyasint,omitempty"` // describes the instances that did not come, if that was the last failure
+
+	AwaitedStandby bool   `cbor:"27,keyasint,omitempty" json:",omitempty"` // see awaitStandby
+	EarlierDueAt   uint64 `cbor:"28,keyasint,omitempty" json:",omitempty"` // cluster time by which an earlier service must serve again
 
 	Failures   int `cbor:"17,keyasint,omitempty"`
 	Exits      int `cbor:"18,keyasint,omitempty"` // of new instances, without a known reason

@@ -16,17 +16,16 @@ type suspicion struct {
 	GotThrough bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // the last one that has judged the service went on to the next
 
 	// Only rollouts with KnowsPast set these.
-	Reached  int      `cbor:"6,keyasint,omitempty" json:",omitempty"` // the instances that had started since or were down at the end, without the absent ones
-	Expected int      `cbor:"8,keyasint,omitempty" json:",omitempty"` // the expected number at that end; 0 if Reached is unknown
-	Absent   int      `cbor:"9,keyasint,omitempty" json:",omitempty"` // at that end
-	Former   []string `cbor:"7,keyasint,omitempty" json:",omitempty"` // the releases that ran before; none if a rollout may have installed any
+	Reached  int    `cbor:"6,keyasint,omitempty" json:",omitempty"` // the instances that had started since or were down at the end, without the absent ones
+	Expected int    `cbor:"8,keyasint,omitempty" json:",omitempty"` // the expected number at that end; 0 if Reached is unknown
+	Absent   int    `cbor:"9,keyasint,omitempty" json:",omitempty"` // at that end
+	Former   string `cbor:"7,keyasint,omitempty" json:",omitempty"` // see formerRelease
 }
 
-// formerMax limits suspicion.Former.
-const formerMax = 8
-
-// clears reports whether an instance has a release that ran before the unsuccessful rollouts.
-func (doubt suspicion) clears(v Instance) bool { return slices.Contains(doubt.Former, v.Release) }
+// clears reports whether an instance has the release that ran before the unsuccessful rollouts.
+func (doubt suspicion) clears(v Instance) bool {
+	return doubt.Former != "" && v.Release == doubt.Former
+}
 
 // suspects reports whether an instance may run the release of an unsuccessful rollout.
 func (r Record) suspects(v Instance) bool {
@@ -65,7 +64,7 @@ func (s *services) recordSuspicion(p Rollout) {
 	}
 }
 
-// withReach adds to a suspicion how many instances an unsuccessful rollout can have reached, and which releases it has not installed.
+// withReach adds to a suspicion how many instances an unsuccessful rollout can have reached, and which release it has not installed.
 func (s *services) withReach(doubt suspicion, isFirst bool, p Rollout, step RolloutStep) suspicion {
 	service, _ := s.services.get(step.Service)
 	if isFirst || step.Begun {
@@ -77,32 +76,32 @@ func (s *services) withReach(doubt suspicion, isFirst bool, p Rollout, step Roll
 		doubt.Absent = step.Progress.Absent
 	}
 
-	doubt.Former = s.formerReleases(doubt, isFirst, p, step.Service)
+	doubt.Former = s.formerRelease(doubt, isFirst, p, step.Service)
 	return doubt
 }
 
-// formerReleases returns the releases that ran before the first unsuccessful rollout, and that none has installed. A rollout that changes
-// only the configuration installs such a release again.
-func (s *services) formerReleases(doubt suspicion, isFirst bool, p Rollout, service string) (former []string) {
-	ranBefore, installed := slices.Clone(doubt.Former), []string{}
+// formerRelease returns the release that most instances had before the first unsuccessful rollout, or "" if a rollout may have installed
+// it again, as one does that changes only the configuration.
+func (s *services) formerRelease(doubt suspicion, isFirst bool, p Rollout, service string) string {
+	former, ranBefore, installed := doubt.Former, map[string]int{}, map[string]bool{}
 	if p.Rules.Release != "" {
-		installed = append(installed, p.Rules.Release)
+		installed[p.Rules.Release] = true
 	}
 	s.instances.ascend("", func(_ string, v Instance) bool {
 		switch {
 		case v.Service != service || v.Release == "":
 		case v.latestStart() > p.Steps[0].Since:
-			installed = append(installed, v.Release)
+			installed[v.Release] = true
 		case isFirst && (v.State.Live() || v.Rollout == p.ID):
-			ranBefore = append(ranBefore, v.Release)
+			if ranBefore[v.Release]++; ranBefore[v.Release] > ranBefore[former] {
+				former = v.Release
+			}
 		}
 		return true
 	})
 
-	for _, release := range ranBefore {
-		if len(installed) > 0 && !slices.Contains(installed, release) && !slices.Contains(former, release) && len(former) < formerMax {
-			former = append(former, release)
-		}
+	if len(installed) == 0 || installed[former] {
+		return ""
 	}
 	return former
 }

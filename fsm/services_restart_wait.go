@@ -37,8 +37,8 @@ func (r restartRun) updateWait(c census) {
 // awaitStandby extends a wait, once, because the platform has restarted what may be a standby that had come in time.
 func (r restartRun) awaitStandby() {
 	service, _ := r.s.services.get(r.step.Service)
-	if record, _ := r.s.records.get(service.Name); record.Standbys > 0 && r.DueAt != 0 && !r.IsExtended {
-		r.DueAt, r.IsExtended = max(r.DueAt, r.s.counters.Now+service.RestartWaitMs), true
+	if record, _ := r.s.records.get(service.Name); record.Standbys > 0 && r.DueAt != 0 && !r.AwaitedStandby {
+		r.DueAt, r.AwaitedStandby = max(r.DueAt, r.s.counters.Now+service.RestartWaitMs), true
 	}
 }
 
@@ -99,4 +99,34 @@ func (r restartRun) giveUpSpares(c census) census {
 		r.s.record(c.Name, func(record *Record) { record.Standbys = c.standbys })
 	}
 	return c
+}
+
+// The last step waits for an earlier service for so long, and looks at it so often, because its events do not reach that step.
+const earlierWaitMs, earlierCheckMs = 30_000, 1000
+
+// awaitEarlierServices reports whether the rollout must wait for an earlier service in which every instance is failing. The rollout itself may
+// have caused that for a moment, so those instances count as failures only when the wait is over.
+func (r restartRun) awaitEarlierServices(c census) bool {
+	var failing []Instance
+	for _, step := range r.p.Steps[:r.p.Step] {
+		isDown := r.s.countMembers(step.Service, func(v Instance) bool { return !v.outOfService() }) == 0
+		r.s.Members(step.Service, func(v Instance) bool {
+			if isDown && v.Failing != "" && !r.p.isOutdated(&step, v) {
+				failing = append(failing, v)
+			}
+			return isDown
+		})
+	}
+	if len(failing) == 0 {
+		return false
+	}
+
+	r.EarlierDueAt = cmp.Or(r.EarlierDueAt, r.s.counters.Now+min(earlierWaitMs, c.RestartWaitMs))
+	if r.s.counters.Now < r.EarlierDueAt {
+		return true
+	}
+	for _, v := range failing {
+		r.failReadyCheck(v)
+	}
+	return false
 }

@@ -214,7 +214,6 @@ func pipelineAfterChangeToBytes(s *scene) string {
 	s.redis.Do("DEL", "item:"+id) // the application has gone over to the new form
 	s.redis.Do("SET", "item:"+strings.ReplaceAll(id, "-", ""), "opaque", "EX", 3600)
 	deploy("keep: ['item:next']")
-	s.table = "items"
 	if why := s.printing("why cache/items")(); strings.Contains(why, "written for another type") {
 		s.quiesce("source triggers items --apply", 0)
 	}
