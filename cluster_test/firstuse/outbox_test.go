@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -98,9 +99,13 @@ func TestGrants_OfTheOutboxLeaveASharedAccountItsWrites(t *testing.T) {
 				t.Parallel()
 				u := newUser(t)
 				u.exec("CREATE DATABASE shop_prod; CREATE TABLE shop_prod.t (id INT); CREATE USER shared IDENTIFIED BY 'pw'; GRANT " + former + " TO shared")
+				peer := harness.FreeAddr(t)
 				u.Must(t, `mkdir own; cat > own/node.yaml <<END
 node_id: n1
 data_dir: $HOME/data
+http_addr: `+harness.FreeAddr(t)+`
+peer_addr: `+peer+`
+expect: [{id: n1, peer_addr: "`+peer+`"}]
 sources: {main: {dsn: "shared:pw@tcp($DB)/shop_prod"}}
 END`)
 

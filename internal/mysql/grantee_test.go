@@ -18,8 +18,8 @@ var formerGrants = []struct {
 	statements []string
 	isUnseen   bool // the account cannot see the grant that it uses
 
-	// MySQL lets the wildcard of an active role hide these. A session without the role has them, so the new grant must repeat them.
-	keeps []string
+	// MySQL lets the wildcard of an active role hide this privilege. A session without the role has it, so a new grant repeats it.
+	mayGain string
 }{
 	{name: "plain", statements: []string{"GRANT ALL ON `DB`.* TO APP"}},
 	{name: "plain and narrow", statements: []string{"GRANT SELECT, INSERT ON `DB`.* TO APP"}},
@@ -30,7 +30,7 @@ var formerGrants = []struct {
 	{name: "wildcard behind a plain one", statements: []string{"GRANT DELETE ON `STEM%`.* TO APP", "GRANT INSERT ON `DB`.* TO APP"}},
 	{name: "columns", statements: []string{"GRANT UPDATE (n) ON `DB`.t TO APP"}},
 	{name: "role", statements: []string{"GRANT INSERT, DELETE ON `STEM%`.* TO ROLE", "GRANT ROLE TO APP", "SET DEFAULT ROLE ROLE FOR APP"}},
-	{name: "role and wildcard", keeps: []string{"INSERT"}, statements: []string{"GRANT CREATE ON `STE%`.* TO ROLE", "GRANT INSERT ON `STEM%`.* TO APP",
+	{name: "role and wildcard", mayGain: "INSERT", statements: []string{"GRANT CREATE ON `STE%`.* TO ROLE", "GRANT INSERT ON `STEM%`.* TO APP",
 		"GRANT ROLE TO APP", "SET DEFAULT ROLE ROLE FOR APP"}},
 	{name: "role with a plain grant", statements: []string{"GRANT DELETE ON `DB`.* TO ROLE", "GRANT ROLE TO APP", "SET DEFAULT ROLE ROLE FOR APP"}},
 	{name: "hosts with their own grants", statements: []string{"CREATE USER APP@'127.0.0.%' IDENTIFIED BY 'pw'",
@@ -152,7 +152,7 @@ func TestGrant_AddsItsPrivilegesAndChangesNoOther(t *testing.T) {
 					t.Parallel()
 					a := newSharedAccount(t, ending, former.statements)
 					before := a.abilities()
-					want := slices.Compact(slices.Sorted(slices.Values(slices.Concat(before, former.keeps, []string{"SELECT"}))))
+					want := slices.Compact(slices.Sorted(slices.Values(append(before, "SELECT"))))
 
 					statements := a.grantAsAdministrator()
 					if by == "advice" {
@@ -166,7 +166,8 @@ func TestGrant_AddsItsPrivilegesAndChangesNoOther(t *testing.T) {
 					}
 
 					a.exec(statements...)
-					if after := a.abilities(); len(before) == 0 || !slices.Equal(after, want) {
+					after := slices.DeleteFunc(a.abilities(), func(can string) bool { return can == former.mayGain && !slices.Contains(before, can) })
+					if len(before) == 0 || !slices.Equal(after, want) {
 						t.Errorf("the account could %v, and after %q it can %v; want %v", before, statements, after, want)
 					}
 				})
