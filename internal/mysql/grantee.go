@@ -213,9 +213,9 @@ func (g Grantee) clausesFor(scope Scope, privileges []string) (all []grantClause
 	if len(own) == 0 {
 		hidden = bestOf(g.matching(g.lent, scope))
 	}
-	// For an account with a role, MySQL adds up all grants whose name has a wildcard character, even an escaped one.
-	if scope.Table == "" && !strings.ContainsAny(on, "_%") {
-		byWildcard := slices.DeleteFunc(g.matching(g.byRoles, scope), func(held heldGrant) bool { return g.isSameName(held.database, scope.Database) })
+	// MySQL adds a role's grant to the account's only if both spell the database alike. Otherwise one of them can hide the other.
+	if scope.Table == "" {
+		byWildcard := slices.DeleteFunc(g.matching(g.byRoles, scope), func(held heldGrant) bool { return g.isSameName(quote(held.database)+".*", on) })
 		hidden = slices.Concat(hidden, byWildcard)
 	}
 	return []grantClauses{repeating(hidden, privileges, on)}
