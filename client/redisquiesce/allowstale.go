@@ -29,7 +29,7 @@ func (c *Cache) recall(req *request) (entry, bool) {
 }
 
 func (c *Cache) remember(req *request, e entry) {
-	if req.allowStale > 0 && !e.private && (e.hit || e.ttl > 0) {
+	if req.allowStale > 0 && !e.private && !e.canceled && (e.hit || e.ttl > 0) {
 		c.memory.keep(itemKey{req.key, req.typed.id}, item{value: e.value, at: e.validAt})
 	}
 }
@@ -37,7 +37,7 @@ func (c *Cache) remember(req *request, e entry) {
 // acceptIfRecent takes a value whose load began within the allowed age, whatever has become of its dependencies. So all instances share
 // one load in that time. It reports whether it has taken the value.
 func (l *lookup) acceptIfRecent(stored []byte, k clock) bool {
-	if l.allowStale == 0 || !k.isWithin(stampOf(stored), l.allowStale) || string(contentsOf(stored).typeID) != l.typed.id {
+	if l.allowStale == 0 || !k.isWithin(stampOf(stored), l.allowStale) || string(contentsOf(stored).id) != l.typed.id {
 		return false
 	}
 

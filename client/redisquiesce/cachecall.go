@@ -106,9 +106,13 @@ func (c *Cache) getSome(ctx context.Context, places []place) []answer {
 // answerOf returns the answer of a finished command, and notes if a hook has changed its key.
 func (c *Cache) answerOf(p place, command *redis.StringCmd) answer {
 	if command.Args()[1] != any(p.key) {
-		c.sawRenamedKey.Store(true)
+		c.noteRenamedKey()
 	}
-	return readValue(command)
+	a := readValue(command)
+	if p.header && a.word == wordHit && c.withoutGetRange.end() {
+		c.o.log.Info("Redis accepts GETRANGE again")
+	}
+	return a
 }
 
 func (p place) get(ctx context.Context, from redis.Cmdable) *redis.StringCmd {
@@ -116,7 +120,7 @@ func (p place) get(ctx context.Context, from redis.Cmdable) *redis.StringCmd {
 		return from.HGet(ctx, p.key, p.field)
 	}
 	if p.header {
-		return from.GetRange(ctx, p.key, 0, int64(headerBytes-1))
+		return from.GetRange(ctx, p.key, 0, int64(identityBytes-1))
 	}
 	return from.Get(ctx, p.key)
 }
@@ -124,14 +128,20 @@ func (p place) get(ctx context.Context, from redis.Cmdable) *redis.StringCmd {
 func readValue(command *redis.StringCmd) answer {
 	value, err := command.Bytes()
 	switch {
-	case err == nil:
+	case err == nil, len(value) > 0 && !isSilence(err): // go-redis 9.14.0 gives the error of a pipeline's first command to all others
 		return answer{word: wordHit, value: value}
 	case errors.Is(err, redis.Nil):
 		return answer{}
-	case command.Name() == "getrange" && (isDenied(err) || strings.HasPrefix(err.Error(), "ERR ")):
+	case command.Name() == "getrange" && (isDenied(err) || isGenericError(err)):
 		return answer{word: wordUnsupported}
 	}
 	return answer{err: err}
+}
+
+// isGenericError reports whether Redis, or a proxy, has returned an error with the code ERR. A hook may have wrapped it.
+func isGenericError(err error) bool {
+	var reply redis.Error
+	return errors.As(err, &reply) && strings.HasPrefix(reply.Error(), "ERR ")
 }
 
 // runMany sends calls in pipelines, even if ctx has ended, and waits for them as ask does. Each succeeds or fails
@@ -163,14 +173,11 @@ func (c *Cache) exchangeOf(calls []scriptCall) exchange {
 // like an empty answer.
 func (c *Cache) pipelined(ctx context.Context, queue func(redis.Pipeliner) error) {
 	commands, err := c.client.Pipelined(ctx, queue)
-	own := func(command redis.Cmder) bool { return command.Err() == err }
-	if err == nil || slices.ContainsFunc(commands, own) {
+	if err == nil || slices.ContainsFunc(commands, func(command redis.Cmder) bool { return command.Err() != nil }) {
 		return
 	}
 	for _, command := range commands {
-		if command.Err() == nil {
-			command.SetErr(err)
-		}
+		command.SetErr(err)
 	}
 }
 

@@ -18,7 +18,7 @@ const (
 	askedKeysMax  = 256
 )
 
-// askedKeys has the keys for which loads have asked their contexts.
+// askedKeys has the latest keys for which loads have asked their contexts.
 type askedKeys struct {
 	mu   sync.Mutex
 	keys []any
@@ -27,8 +27,9 @@ type askedKeys struct {
 func (a *askedKeys) add(key any) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.keys) < askedKeysMax && !slices.Contains(a.keys, key) {
+	if !slices.Contains(a.keys, key) {
 		a.keys = append(a.keys, key)
+		a.keys = a.keys[max(0, len(a.keys)-askedKeysMax):]
 	}
 }
 

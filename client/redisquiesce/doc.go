@@ -75,8 +75,8 @@
 //	   (TestFetchAfter_TakesWhatTheEventHasReachedAndLoadsElse)
 //	C3 One loads, the others wait, in one process and in all. (TestFetch_AStampedeOfThreeProcessesLoadsOnce) A caller
 //	   that has waited for WaitFor loads by itself and stores nothing.
-//	   (TestFetch_WhoHasWaitedLongEnoughLoadsAndFillsNothing) It takes the other result if that comes first.
-//	   (TestWaiter_TakesTheStoredValueIfThatComesBeforeItsOwn)
+//	   (TestFetch_WhoHasWaitedLongEnoughLoadsAndFillsNothing) It takes the other result if its own is too late.
+//	   (TestWaiter_TakesTheStoredValueBeforeItsDeadlineAndLeavesItsLoaderRunning)
 //	C4 No lease remains of a load that failed, panicked or was canceled. (TestFetch_AFailedLoadGivesTheLeaseBack,
 //	   TestFetch_WhatNobodyWaitsForIsGivenUp)
 //	C5 A reader never shortens the life of a guard. (TestCache_AGuardNeverLivesShorterBecauseOfAReader)
@@ -124,7 +124,7 @@
 // the outcome is unknown: the same call with the same token may be sent again, as go-redis itself does.
 //
 // If Redis fails, a Cache logs the error, counts it in Stats, and loads. Redis gets a third of a caller's time. A
-// standalone server that did not answer within [AnswerWithin] is tried by one caller each second. Errors of loads are the caller's. A failover of Redis
+// standalone server that has answered nothing within [AnswerWithin] is tried by one caller each second. Errors of loads are the caller's. A failover of Redis
 // may lose an invalidate and keep an older lease; the event, which the cluster delivers again, or its reconciliation
 // repairs that.
 //

@@ -53,20 +53,15 @@ func (c *Cache) ask(ctx context.Context, x exchange) []answer {
 	sending, cancel := context.WithCancel(context.WithValue(values, dispensableKey{}, true))
 
 	silent := make(chan struct{})
-	silence := time.AfterFunc(c.o.answer, func() {
-		c.fault(x.keys[0], errSlow)
+	trip := c.beginTrip(x.keys[0], func() {
 		close(silent)
 		cancel()
 	})
 
 	answers, err := awaitUnless(ctx, silent, func() []answer {
 		defer cancel()
-		began := time.Now()
 		answers := x.send(sending)
-		if inTime := silence.Stop(); inTime {
-			c.lastTook.Store(int64(time.Since(began)))
-			c.noteAnswers(x.keys, answers)
-		}
+		trip.end(x.keys, answers, time.Since(trip.began))
 		return answers
 	}, x.late)
 	if err != nil {
@@ -78,9 +73,8 @@ func (c *Cache) ask(ctx context.Context, x exchange) []answer {
 // tooSlowFor reports whether the last answer took longer than a caller can wait. A request with many calls would otherwise
 // lose a part of its time to each. In a Redis Cluster, the last answer says nothing about the other servers.
 func (c *Cache) tooSlowFor(budget context.Context) bool {
-	_, many := c.client.(*redis.ClusterClient)
 	deadline, limited := budget.Deadline()
-	return limited && !many && time.Until(deadline) < time.Duration(c.lastTook.Load())
+	return limited && !c.isCluster() && time.Until(deadline) < time.Duration(c.lastTook.Load())
 }
 
 func unanswered(n int, err error) []answer {
@@ -91,7 +85,64 @@ func unanswered(n int, err error) []answer {
 	return answers
 }
 
-func (c *Cache) noteAnswers(keys []string, answers []answer) {
+func (c *Cache) isCluster() bool {
+	_, is := c.client.(*redis.ClusterClient)
+	return is
+}
+
+// trip watches one round trip. If it fails, Redis counts as silent, unless a round trip that began later has got an answer. In that case
+// the fault is that of one connection, and only the readers of this trip load without Redis.
+type trip struct {
+	cache          *Cache
+	began          time.Time
+	doubt, timeout *time.Timer
+}
+
+// beginTrip calls giveUp if the trip takes longer than AnswerWithin.
+func (c *Cache) beginTrip(key string, giveUp func()) *trip {
+	t := &trip{cache: c, began: time.Now()}
+
+	// With few readers there may be no later round trip, so one is made. A key's guard is small, and on the same server.
+	t.doubt = time.AfterFunc(c.o.answer/2, func() {
+		if t.speaksForRedis() && !c.quiet.lasts() {
+			c.probe(c.loadedAtOf(key))
+		}
+	})
+	t.timeout = time.AfterFunc(c.o.answer, func() {
+		t.fail(key, errSlow)
+		giveUp()
+	})
+	return t
+}
+
+// speaksForRedis reports whether the trip is the latest news about a single server.
+func (t *trip) speaksForRedis() bool {
+	c := t.cache
+	return !c.isCluster() && int64(t.began.Sub(c.began)) >= c.answeredTripBegan.Load()
+}
+
+func (t *trip) fail(key string, err error) {
+	t.cache.fault(key, err)
+	if isSilence(err) && t.speaksForRedis() {
+		t.cache.quiet.begin()
+	}
+}
+
+// end takes the answers for some keys, and reports whether they have come in time.
+func (t *trip) end(keys []string, answers []answer, took time.Duration) bool {
+	t.doubt.Stop()
+	if !t.timeout.Stop() {
+		return false
+	}
+
+	c := t.cache
+	if t.speaksForRedis() || c.isCluster() {
+		c.lastTook.Store(int64(took))
+	}
+	if t.speaksForRedis() && !isSilence(answers[0].err) {
+		c.answeredTripBegan.Store(int64(t.began.Sub(c.began)))
+	}
+
 	for i, a := range answers {
 		switch a.word {
 		case wordFilled:
@@ -100,7 +151,7 @@ func (c *Cache) noteAnswers(keys []string, answers []answer) {
 			c.counts.refused.Add(1)
 		}
 		if a.err != nil {
-			c.fault(keys[i], a.err)
+			t.fail(keys[i], a.err)
 		} else if !c.hasAnswered.Load() { // a load is cheaper than a store on many processors
 			c.hasAnswered.Store(true)
 		}
@@ -108,6 +159,7 @@ func (c *Cache) noteAnswers(keys []string, answers []answer) {
 			c.quiet.end()
 		}
 	}
+	return true
 }
 
 // isSilence reports whether an error means that no answer has come from Redis.

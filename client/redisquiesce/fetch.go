@@ -60,12 +60,13 @@ type Cache struct {
 	told   atomic.Int64 // when an error was last logged; time since began
 	counts counts
 
-	fetchUsage    usage       // of the keys that have no template
-	lacksGetRange atomic.Bool // Redis refuses that command
-	sawRenamedKey atomic.Bool // see usesMemory
+	fetchUsage      usage       // of the keys that have no template
+	withoutGetRange fallback    // see noteRefusedGetRange
+	sawRenamedKey   atomic.Bool // see usesMemory
 
-	lastTook atomic.Int64 // the time.Duration of the last answer
-	probing  atomic.Bool
+	lastTook          atomic.Int64 // the time.Duration of the last answer
+	answeredTripBegan atomic.Int64 // the latest beginning of a trip that has got an answer; time since began
+	probing           atomic.Bool
 
 	hasAnswered atomic.Bool // a command has succeeded, so a cluster client knows its slots
 	lane        lane        // of a single server
@@ -271,9 +272,6 @@ func (c *Cache) Invalidate(ctx context.Context, keys ...string) error {
 // fault counts and logs an error of Redis.
 func (c *Cache) fault(key string, err error) {
 	c.counts.errors.Add(1)
-	if _, many := c.client.(*redis.ClusterClient); !many && isSilence(err) {
-		c.quiet.begin()
-	}
 	now, last := int64(time.Since(c.began)), c.told.Load()
 	if now-last >= int64(errorsEvery) && c.told.CompareAndSwap(last, now) {
 		c.o.log.Warn("cannot use Redis; values are loaded without the cache", "key", key, "error", c.withACLAdvice(err, key))

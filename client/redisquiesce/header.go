@@ -13,6 +13,9 @@ import (
 //
 // After the header comes a byte that says whether there is a row, and the encoded row. A value with a lineage has an envelope in between:
 // the byte inEnvelope, the type's id, and the lineage with its length. It has another prefix, so SDKs without envelopes take it for a miss.
+//
+// Only AllowStale reads the type's id. So any other value of more than smallBytesMax has an envelope with a random id of its fill in that
+// place. The first byte of that id differs from the type's byte in the header, which tells the two kinds of ids apart.
 const (
 	typedMarker = "\xc1Q"
 	prefixBytes = len(typedMarker) + 8
@@ -20,6 +23,8 @@ const (
 	stampShift  = 22
 	tagShift    = stampShift - 8
 	typeIDBytes = 8
+
+	identityBytes = headerBytes + 1 + typeIDBytes // a reader fetches this much to recognize a fill
 
 	rowAbsent  = 0
 	rowPresent = 1
@@ -63,8 +68,21 @@ func typeTagOf(stored []byte) byte {
 	return byte(binary.BigEndian.Uint64(stored[prefixBytes:]) >> tagShift)
 }
 
+func newFillID(typeTag byte) []byte {
+	id := binary.BigEndian.AppendUint64(nil, rand.Uint64())
+	id[0] = ^typeTag
+	return id
+}
+
+// hasFillID reports whether no other fill begins with the same identityBytes. It may also be true for a value of an earlier SDK whose header
+// has no time, which has 64 random bits instead.
+func hasFillID(stored []byte) bool {
+	id := contentsOf(stored).id
+	return hasHeader(stored) && id != nil && id[0] != typeTagOf(stored)
+}
+
 // contents has the parts of a typed value after its header. Without an envelope, it has only a row.
-type contents struct{ typeID, lineage, row []byte }
+type contents struct{ id, lineage, row []byte }
 
 // contentsOf returns no row for a damaged value.
 func contentsOf(stored []byte) contents {
@@ -75,13 +93,13 @@ func contentsOf(stored []byte) contents {
 
 	r := byteReader{rest: body[1+typeIDBytes:]}
 	lineage := r.bytes()
-	return contents{typeID: body[1 : 1+typeIDBytes], lineage: lineage, row: r.rest}
+	return contents{id: body[1 : 1+typeIDBytes], lineage: lineage, row: r.rest}
 }
 
 // appendEnvelope appends the contents to a header.
 func (c contents) appendEnvelope(header []byte) []byte {
 	value := append(header, inEnvelope)
-	value = append(value, c.typeID...)
+	value = append(value, c.id...)
 	value = appendSized(value, c.lineage)
 	return append(value, c.row...)
 }

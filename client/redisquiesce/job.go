@@ -249,7 +249,7 @@ func (j *job) cancelIfUnwanted() {
 func (j *job) makePrivate() {
 	j.cache.mu.Lock()
 	j.unshareLocked(j.tasks)
-	j.markPrivate() // under the lock, so that no rival cancels the query that follows
+	j.markPrivate() // under the lock, so that no rival sends the owner away during the query that follows
 	j.cache.mu.Unlock()
 
 	j.releaseLeases(ended, func(string) bool { return true })

@@ -204,7 +204,7 @@ func (j *job) loadAndStore(ctx context.Context) bool {
 	c.mu.Lock()
 	j.leased = requests
 	c.mu.Unlock()
-	succeeded := j.load(c.withPrimary(ctx, unchanged), tasks, &c.counts.loads)
+	succeeded := j.load(c.withPrimary(ctx, unchanged), tasks, len(tasks), &c.counts.loads)
 
 	// Later callers look in Redis. So from here on, nobody brings an earlier deadline.
 	c.mu.Lock()
@@ -223,9 +223,9 @@ func (j *job) loadAndStore(ctx context.Context) bool {
 	return succeeded
 }
 
-// load calls the batch loader, or the loader of each task. It returns false after an error.
-func (j *job) load(ctx context.Context, tasks []*task, count *atomic.Uint64) bool {
-	size, load := len(tasks), j.loadBatch
+// load calls the batch loader for size tasks at a time, or the loader of each task. It returns false after an error.
+func (j *job) load(ctx context.Context, tasks []*task, size int, count *atomic.Uint64) bool {
+	load := j.loadBatch
 	if load == nil {
 		size, load = 1, loadSingle
 	}
@@ -248,15 +248,23 @@ func (j *job) load(ctx context.Context, tasks []*task, count *atomic.Uint64) boo
 			return false
 		}
 
+		// If the second load of a batch fails, its caller still gets the values of the first.
+		if isSecondLoad := part[0].next == stepDone; isSecondLoad && (err != nil || entries[0].canceled) {
+			return false
+		}
 		for i, t := range part {
 			t.finish(result{entry: entries[i], err: err, ofBatch: j.loadBatch != nil, readAt: cmp.Or(t.leasedAt, began), prefix: t.prefix})
-			if j.overtaken.Err() == nil { // a canceled loader may return a fallback, or a part of its rows
-				j.cache.remember(&t.request, entries[i])
-			}
+			j.cache.remember(&t.request, entries[i])
 		}
 
 		// A loader may ignore its context, and must not go through a whole batch for nobody.
-		if err != nil || ctx.Err() != nil {
+		if err != nil || ctx.Err() != nil || j.overtaken.Err() != nil {
+			return false
+		}
+
+		// Nothing tells which value has inherited which key, so only smaller batches can give each value its whole lineage.
+		overflowed := slices.IndexFunc(entries, func(e entry) bool { return e.fittingKeys > 0 })
+		if overflowed >= 0 && !part[0].leasedAt.IsZero() && !j.load(ctx, part, entries[overflowed].fittingKeys, count) {
 			return false
 		}
 	}
@@ -292,7 +300,7 @@ func (j *job) store(ctx context.Context, tasks []*task) {
 }
 
 func (t *task) hasPublicValue() bool {
-	return t.next == stepDone && t.result.err == nil && !t.result.private
+	return t.next == stepDone && t.result.err == nil && !t.result.private && !t.result.canceled
 }
 
 func (j *job) storeCall(t *task) scriptCall {
@@ -306,7 +314,7 @@ func (j *job) storeCall(t *task) scriptCall {
 	}
 
 	// A stale value that the load has superseded would otherwise come back whenever a later load fails.
-	if t.extra && t.next == stepDone && !t.result.outage {
+	if t.extra && t.next == stepDone && t.result.isVerdict() {
 		return c.callOf(invalidate, t.slot, guardLife.Milliseconds())
 	}
 	return j.releaseCall(&t.request)
@@ -328,7 +336,7 @@ func (j *job) loadDirectly(ctx context.Context) {
 		return
 	}
 
-	ctx, stopRival := j.startRival(ctx, tasks)
+	stopRival := j.startRival(ctx, tasks)
 	defer stopRival()
 
 	if !c.hasSlot(ctx) && !c.bypasses(ctx) {
@@ -339,6 +347,8 @@ func (j *job) loadDirectly(ctx context.Context) {
 			free := sync.OnceFunc(func() { <-c.direct })
 			defer free()
 			defer context.AfterFunc(j.exclusive, free)()
+		case <-j.overtaken.Done():
+			return
 		case <-ctx.Done():
 		}
 		if j.outage = context.Cause(ctx); j.outage != nil {
@@ -352,5 +362,5 @@ func (j *job) loadDirectly(ctx context.Context) {
 	if tasks[0].allowStale == 0 {
 		j.unshare(tasks)
 	}
-	j.load(c.withPrimary(ctx, nil), tasks, &c.counts.direct)
+	j.load(c.withPrimary(ctx, nil), tasks, len(tasks), &c.counts.direct)
 }

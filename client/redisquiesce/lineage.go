@@ -38,6 +38,7 @@ type lineage struct {
 	keys     []keyVersion
 	oldestMs map[string]int64 // by bound.inheritedName
 	partial  bool             // it lacks some keys
+	dropped  int              // keys for which addKeys had no room
 }
 
 // addKeys keeps both versions of a key that has changed during the load, so that no reader accepts the value.
@@ -49,6 +50,7 @@ func (l *lineage) addKeys(keys ...keyVersion) {
 			l.keys = append(l.keys, k)
 		default:
 			l.partial = true
+			l.dropped++
 		}
 	}
 }
@@ -170,10 +172,10 @@ var emptyVersion = versionOf(nil)
 
 // mayReadHeader reports whether the header of a key is likely to show its version. A lineage does not say which keys are typed.
 func (c *Cache) mayReadHeader(outer *valueType, k keyVersion) bool {
-	if c.lacksGetRange.Load() || k.version == emptyVersion {
+	if c.withoutGetRange.applies() || k.version == emptyVersion {
 		return false
 	}
-	if !outer.inheritsBytes.Load() {
+	if !outer.inheritsBytes.applies() {
 		return true
 	}
 	for _, prefix := range c.templates.Range {
@@ -192,8 +194,8 @@ func (c *Cache) completeHeaders(ctx context.Context, l *lookup, r *readSet) {
 		case a.word == wordUnsupported:
 			wasRefused = true
 			r.add(place{key: p.key})
-		case p.header && len(a.value) == headerBytes && !hasHeader(a.value):
-			l.typed.inheritsBytes.Store(true)
+		case p.header && len(a.value) == identityBytes && !hasHeader(a.value):
+			l.typed.inheritsBytes.begin(loaderHabitFor)
 			r.add(place{key: p.key})
 		}
 	}
@@ -203,7 +205,7 @@ func (c *Cache) completeHeaders(ctx context.Context, l *lookup, r *readSet) {
 
 	// A server that refuses GET too, as with too many clients, has said nothing about GETRANGE.
 	if wasRefused && r.answers[len(r.answers)-1].err == nil {
-		c.lacksGetRange.Store(true)
+		c.noteRefusedGetRange()
 	}
 }
 

@@ -33,14 +33,21 @@ type memory struct {
 type itemKey struct{ key, typeID string }
 
 type item struct {
-	value     []byte    // it must not be changed
-	at        time.Time // when a copy first arrived, or when a remembered result was current
-	size      size      // of a copy
-	isSettled bool      // see settleFor
+	value           []byte    // it must not be changed
+	at              time.Time // when a copy first arrived, or when a remembered result was current
+	size            size      // of a copy
+	isKnownByHeader bool      // see revalidate.go
 }
 
 // usesMemory is false once a hook of the client has changed the name of a key. The same name may then mean another key for each caller.
 func (c *Cache) usesMemory() bool { return c.memory != nil && !c.sawRenamedKey.Load() }
+
+// noteRenamedKey turns the memory off for good, because a hook cannot be removed from a client.
+func (c *Cache) noteRenamedKey() {
+	if !c.sawRenamedKey.Swap(true) && c.memory != nil {
+		c.o.log.Warn("InMemory is off, because " + errRenamed.Error())
+	}
+}
 
 func (c *Cache) openMemory() {
 	limit := uint64(c.o.memoryBytes)

@@ -24,11 +24,17 @@ type entry struct {
 	stale    bool      // it was read from Redis, and may be older than the bound
 	private  bool      // it was read in the caller's transaction, so nobody else may get it or its error
 	outage   bool      // the load has failed without learning the state of the row
+	canceled bool      // its loader may have returned a fallback, or a part of its rows, because its context has ended
+
+	fittingKeys int // how many keys a batch should have, if this one has inherited too much to be cached; otherwise 0
 
 	// These say where the value is cached, for an outer value that depends on it.
 	slot          string
 	tokenVersions []keyVersion
 }
+
+// isVerdict reports whether the entry, or the error that comes with it, says what the source has.
+func (e *entry) isVerdict() bool { return !e.outage && !e.canceled }
 
 // entryOf returns what a value in Redis stands for.
 func (c *Cache) entryOf(stored []byte) entry {
@@ -44,6 +50,9 @@ func (c *Cache) entryOf(stored []byte) entry {
 
 // stored returns the value for Redis and its ttl. The ttl is 0 for an entry that would not be read back as it is.
 func (c *Cache) stored(e entry) (string, time.Duration) {
+	if e.canceled {
+		return "", 0
+	}
 	if !e.found {
 		return string(c.o.negative), c.o.negativeTTL
 	}

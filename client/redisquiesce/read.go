@@ -5,8 +5,7 @@ package redisquiesce
 //  1. Look up (lookup.go). One round trip reads all keys, and a hit ends here. The misses go to a job (job.go), which takes the other
 //     steps (lease.go). Callers of one process that miss the same key share its job.
 //  2. Lease. The job asks Redis for a lease on each key. While another job has that lease, it polls. If Redis fails, or the wait gets
-//     too long, it loads without a lease and stores nothing. After a wait, it still takes the other job's result if that comes first
-//     (rival.go).
+//     too long, it loads without a lease and stores nothing. After a wait, it can still take the other job's result (rival.go).
 //  3. Load (scope.go). The loader runs in a scope, which records its queries and its reads of other caches.
 //  4. Store. Every invalidation cancels the lease, and Redis refuses a value without one. So a value that was read before a change is
 //     never stored after it.
@@ -28,6 +27,9 @@ import (
 const (
 	// sharedRoundsMax is how often a caller may wait for a result that turns out not to serve it, before it loads alone.
 	sharedRoundsMax = 3
+
+	// A caller that can have another instance's result stops waiting for its own loader when a twentieth of its time is left.
+	reservePart = 20
 
 	// Keys that are loaded one by one are leased and stored in batches. A batch is short, because other readers wait for all of it,
 	// but long enough to be worth its round trips.
@@ -236,8 +238,6 @@ func (r *reader) batchSize(first *lookup) int {
 		return 1
 	case r.loadBatch == nil:
 		return first.keysLoadedIn(max(batchTime, batchRoundTrips*time.Duration(r.cache.lastTook.Load())))
-	case first.isTyped() && !first.skipsRedis():
-		return cmp.Or(int(first.typed.batchKeysMax.Load()), FetchKeysMax)
 	}
 	return FetchKeysMax
 }
@@ -272,13 +272,16 @@ func (r *reader) await(ctx context.Context, batch []*lookup) error {
 
 // take waits for the result of a task, and serves a lookup with it if it may.
 func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) error {
-	var turnedExclusive <-chan struct{}
+	var turnedExclusive, overtaken <-chan struct{}
 	if !isOwner {
 		turnedExclusive = t.job.exclusive.Done()
-	}
-	var overtaken <-chan struct{}
-	if !isOwner || !t.job.hasOwnersLoader() {
 		overtaken = t.job.overtaken.Done()
+	}
+
+	// The owner needs a moment to use the result of a rival.
+	var nearlyOutOfTime <-chan time.Time
+	if deadline, limited := ctx.Deadline(); limited && isOwner && l.mayOutliveCaller() {
+		nearlyOutOfTime = time.After(time.Until(deadline) - r.redisTime*redisPart/reservePart)
 	}
 
 	// Two loaders of a cycle may have joined each other's jobs. A load of its own lets one of them notice that.
@@ -292,6 +295,8 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 	case <-overtaken:
 	case <-turnedExclusive:
 		t.job.awaitOverdue(ctx)
+	case <-nearlyOutOfTime:
+		t.job.awaitEitherResult(ctx)
 	case <-maybeCycle:
 		r.alone = true
 	case <-ctx.Done():

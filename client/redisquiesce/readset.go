@@ -8,7 +8,7 @@ import (
 // place is a string in Redis, or a field of a hash.
 type place struct {
 	key, field string
-	header     bool // only the first headerBytes of the string, which are empty if it is missing
+	header     bool // only the first identityBytes of the string, which are empty if it is missing
 	size       size // of the answer, as far as InMemory knows it
 }
 
@@ -23,17 +23,21 @@ const (
 
 func (p place) mayBeLarge() bool { return p.size == sizeUnknown || p.size == sizeLarge }
 
+const weightOfNonSmall = 20
+
+func (p place) weight() int {
+	if p.size == sizeSmall {
+		return 1
+	}
+	return weightOfNonSmall
+}
+
 // pipelines splits places into parts of pipelineMax, or of many more if they are small. So a GetMany of copies needs one round trip.
 func pipelines(places []place) (parts [][]place) {
-	const weightOfOthers = 20
 	first, weight := 0, 0
 	for i, p := range places {
-		if p.size == sizeSmall {
-			weight++
-		} else {
-			weight += weightOfOthers
-		}
-		if isLast := i == len(places)-1; isLast || weight >= pipelineMax*weightOfOthers {
+		weight += p.weight()
+		if isLast := i == len(places)-1; isLast || weight >= pipelineMax*weightOfNonSmall {
 			parts = append(parts, places[first:i+1])
 			first, weight = i+1, 0
 		}

@@ -43,6 +43,9 @@ type binding struct {
 	extra       bool  // the load is needed only because of the bound
 }
 
+// loaderHabitFor is how long a cache expects its loader to do again what it has done once.
+const loaderHabitFor = time.Minute
+
 // valueType has what all values of one typed cache have in common.
 type valueType struct {
 	basePrefix  string // of its values that have no tokens
@@ -50,11 +53,8 @@ type valueType struct {
 	maxStale    time.Duration
 	allowsStale bool
 
-	// What its loaders have read limits how many keys a GetMany loads at once.
-	batchKeysMax atomic.Int64 // 0 until a batch has inherited too many keys
-	recursive    atomic.Bool  // a loader has read its own cache
-
-	inheritsBytes atomic.Bool // a lineage has had a key of Fetch
+	recursive     fallback // a loader has read its own cache
+	inheritsBytes fallback // a lineage has had a key of Fetch
 
 	observe statement.Observer // nil if the client is not attached
 	warn    func(message, subject string, attributes ...any)
@@ -94,7 +94,7 @@ func (req *request) mayOutliveCaller() bool { return req.isTyped() }
 // key may need the next one.
 func (req *request) keysLoadedIn(d time.Duration) int {
 	each := req.usage.loadTime()
-	if each == 0 || (req.isTyped() && req.typed.recursive.Load()) {
+	if each == 0 || (req.isTyped() && req.typed.recursive.applies()) {
 		return 1
 	}
 	return int(max(1, min(d/each, pipelineMax)))

@@ -11,7 +11,7 @@ func TestMayServe_AllowsOnlyWhatIsCurrentAndPublic(t *testing.T) {
 	call := time.Now()
 	before, after := call.Add(-time.Second), call.Add(time.Second)
 	failure := errors.New("failure")
-	nested := contents{typeID: make([]byte, typeIDBytes), lineage: []byte{1}}.appendEnvelope(make([]byte, headerBytes))
+	nested := contents{id: make([]byte, typeIDBytes), lineage: []byte{1}}.appendEnvelope(make([]byte, headerBytes))
 
 	for name, c := range map[string]struct {
 		result              result

@@ -10,11 +10,15 @@ import (
 // copy. If the header is unchanged, the copy is what a GET would have returned. Otherwise a second round trip fetches the new value.
 //
 // A header alone does not tell all fills apart. Two loads can have the same time in their headers, because each process estimates the
-// clock of Redis, and then their 14 random bits are equal once in 16,384 times. So a new copy is compared whole, until Redis has kept
-// that value for settleFor. The copy is then settled: any load that replaces it begins later, and has a later time in its header.
+// clock of Redis, and then their 14 random bits are equal once in 16,384 times. So the reader also fetches the id of the fill, which
+// follows the header (header.go). The values of earlier SDKs and of AllowStale have none. Such a copy is compared whole, until Redis has
+// kept its value for compareWholeFor. Any load that replaces it afterwards begins later, and has a later time in its header.
 
 const (
-	settleFor = 10 * driftMaxMs * time.Millisecond
+	compareWholeFor = 10 * driftMaxMs * time.Millisecond
+
+	// getRangePauseMax limits how long whole values are fetched before a refused GETRANGE is tried again.
+	getRangePauseMax = 10 * time.Second
 
 	// smallBytesMax is the size up to which a value is always fetched whole. That costs hardly more than its header, and a change
 	// needs no second round trip.
@@ -39,7 +43,7 @@ func (c *Cache) read(ctx context.Context, l *lookup, places []place) []answer {
 			copies[i], _ = c.memory.items.GetIfPresent(itemKey{key: p.key})
 
 			// The bytes of a Fetch may look like a header by chance.
-			p.header = copies[i].isSettled && l.isTyped() && !c.lacksGetRange.Load()
+			p.header = copies[i].isKnownByHeader && l.isTyped() && !c.withoutGetRange.applies()
 			p.size = copies[i].size
 		}
 		if !p.isWholeString() {
@@ -86,12 +90,14 @@ func (m *memory) compare(key string, kept item, a *answer, askedAt time.Time) {
 			m.items.Invalidate(itemKey{key: key})
 		}
 	case !hasCopy || !bytes.Equal(kept.value, a.value):
-		m.keep(itemKey{key: key}, item{value: a.value, at: time.Now(), size: sizeOf(a.value)})
+		fresh := item{value: a.value, at: time.Now(), size: sizeOf(a.value)}
+		fresh.isKnownByHeader = fresh.size != sizeSmall && hasFillID(a.value)
+		m.keep(itemKey{key: key}, fresh)
 	default:
 		a.local = true
-		maySettle := !kept.isSettled && kept.size != sizeSmall && hasHeader(kept.value)
-		if maySettle && askedAt.Sub(kept.at) >= settleFor {
-			kept.isSettled = true
+		needsTime := !kept.isKnownByHeader && kept.size != sizeSmall && hasHeader(kept.value)
+		if needsTime && askedAt.Sub(kept.at) >= compareWholeFor {
+			kept.isKnownByHeader = true
 			m.keep(itemKey{key: key}, kept)
 		}
 	}
@@ -99,7 +105,7 @@ func (m *memory) compare(key string, kept item, a *answer, askedAt time.Time) {
 
 // compareHeader turns the answer for a header into that for the whole value. It returns false if that takes another round trip.
 func (m *memory) compareHeader(key string, kept item, a *answer) bool {
-	if a.word == wordHit && bytes.Equal(a.value, kept.value[:headerBytes]) {
+	if a.word == wordHit && bytes.Equal(a.value, kept.value[:identityBytes]) {
 		*a = answer{word: wordHit, value: kept.value, local: true}
 		return true
 	}
@@ -124,10 +130,18 @@ func (c *Cache) readChanged(ctx context.Context, l *lookup, places []place, copi
 		if a.err == nil {
 			c.memory.compare(whole[i].key, item{}, &a, time.Time{})
 			if answers[at].word == wordUnsupported {
-				c.lacksGetRange.Store(true)
+				c.noteRefusedGetRange()
 			}
 		}
 		answers[at] = a
+	}
+}
+
+// noteRefusedGetRange is called if Redis has refused GETRANGE and then answered a GET. A proxy that has lost its server for a moment looks
+// just like a server that lacks the command. So whole values are fetched only for as long again as the refusals have lasted.
+func (c *Cache) noteRefusedGetRange() {
+	if isNew := c.withoutGetRange.begin(min(c.withoutGetRange.age(), getRangePauseMax)); isNew {
+		c.o.log.Warn("Redis refuses GETRANGE, so the cache fetches whole values instead of their headers; if this lasts, allow that command")
 	}
 }
 

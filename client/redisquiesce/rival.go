@@ -3,19 +3,20 @@ package redisquiesce
 import (
 	"context"
 	"slices"
+	"time"
 )
 
 // A job that has waited long enough for another process loads by itself, but the other load began earlier and will often end first.
 // So a second job, its rival, goes on polling with copies of the tasks. The rival never loads. If it gets all results first, the callers
-// take those, and the job's own load is canceled.
+// that have joined the job take those.
 //
-// A loader that the owner has passed in is an exception. It may use the owner's variables, connection or transaction, and canceling a
-// query closes its connection. So it goes on, and the owner takes the rival's results only if that load fails or its time is up.
+// A running loader is not canceled, because it may use its owner's connection, and canceling a query closes that. Nor can the owner use
+// the connection meanwhile. So the owner waits until its loader returns or its time runs out.
 
-// startRival returns the context for the direct load of some tasks, and a function that ends the rival and waits for it.
-func (j *job) startRival(ctx context.Context, tasks []*task) (loading context.Context, stop func()) {
+// startRival returns a function that ends the rival and waits for it.
+func (j *job) startRival(ctx context.Context, tasks []*task) (stop func()) {
 	if slices.ContainsFunc(tasks, func(t *task) bool { return !t.hasWaited }) {
-		return ctx, func() {}
+		return func() {}
 	}
 
 	rival := j.cache.newJob()
@@ -30,14 +31,14 @@ func (j *job) startRival(ctx context.Context, tasks []*task) (loading context.Co
 		rival.tasks = append(rival.tasks, &twin)
 	}
 
-	loading, cancel := context.WithCancel(ctx)
+	polling, cancel := context.WithCancel(ctx)
 	go func() {
 		defer rival.markDone()
-		if rival.awaitOthers(loading) {
-			j.overtake(cancel)
+		if rival.awaitOthers(polling) {
+			j.overtake()
 		}
 	}()
-	return loading, func() {
+	return func() {
 		cancel()
 		<-rival.done.Done()
 	}
@@ -62,7 +63,7 @@ func (j *job) awaitOthers(ctx context.Context) bool {
 }
 
 // overtake lets the callers take the results of the rival, unless the load reads in its owner's transaction.
-func (j *job) overtake(cancelLoad func()) {
+func (j *job) overtake() {
 	j.cache.mu.Lock()
 	defer j.cache.mu.Unlock()
 	if j.private.Err() != nil {
@@ -71,24 +72,41 @@ func (j *job) overtake(cancelLoad func()) {
 
 	j.unshareLocked(j.tasks)
 	j.markOvertaken()
-	if !j.hasOwnersLoader() {
-		j.freeExtraSlot(nil)
-		cancelLoad()
+	if j.tasks[0].asked.mayOutliveCaller() { // an owner that leaves with a value must not find its connection closed
+		j.keptUntil = time.Now().Add(j.cache.o.load)
 	}
 }
 
-func (j *job) hasOwnersLoader() bool { return j.loadBatch != nil || !j.tasks[0].asked.isTyped() }
+// awaitEitherResult is for an owner whose time is nearly up. It returns as soon as the job or its rival can serve that owner.
+func (j *job) awaitEitherResult(ctx context.Context) {
+	select {
+	case <-j.overtaken.Done():
+		if j.private.Err() == nil {
+			return
+		}
+	case <-j.done.Done():
+	case <-ctx.Done():
+	}
+
+	select {
+	case <-j.done.Done():
+	case <-ctx.Done():
+	}
+}
 
 // winner returns the task or its rival, whichever has the result for a caller that has stopped waiting. It returns nil if neither has.
 func (t *task) winner(ctx context.Context, isOwner bool) *task {
-	// The job is looked at first, because its load fails as soon as it is overtaken.
+	// The job is looked at first, because it may end without a result as soon as it is overtaken.
 	j := t.job
 	isDone := j.done.Err() != nil
 	rivalServes := j.overtaken.Err() != nil
 
-	if rivalServes && isOwner && j.hasOwnersLoader() {
-		hasOwnResult := isDone && t.next == stepDone && !t.result.outage && (t.result.err == nil || ctx.Err() == nil)
-		rivalServes = !hasOwnResult && j.private.Err() == nil
+	if rivalServes && isOwner {
+		hasOwnResult := isDone && t.next == stepDone && t.result.isVerdict() && (t.result.err == nil || ctx.Err() == nil)
+
+		// The rival's result is the one in Redis, on which an outer value can depend. But the owner expects that of a loader that it has passed in.
+		isOwnersLoader := j.loadBatch != nil || !t.asked.isTyped()
+		rivalServes = j.private.Err() == nil && (!isOwnersLoader || !hasOwnResult)
 	}
 
 	switch {

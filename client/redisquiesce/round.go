@@ -22,6 +22,9 @@ const (
 
 	// A round waits longer for one that is fetching the same large value, so that a burst of readers fetches that value at most twice.
 	largeWaitPart = 10 // AnswerWithin / largeWaitPart
+
+	// A round takes further readers until it is heavier than the largest GetMany, so that all callers with the same keys can share it.
+	roundWeightMax = FetchKeysMax * weightOfNonSmall
 )
 
 // lane has the rounds for one primary.
@@ -41,6 +44,7 @@ type round struct {
 	// Until the round is sent, these are guarded by lane.mu.
 	places []place
 	index  map[place]int
+	weight int // of its places
 	sentAt time.Time
 
 	done    chan struct{}
@@ -136,7 +140,7 @@ func (c *Cache) join(values context.Context, places []place, seats []seat) {
 		}
 	}
 
-	if isOpen := r != nil && r.sentAt.IsZero() && len(r.places) <= pipelineMax; !isOpen {
+	if isOpen := r != nil && r.sentAt.IsZero() && r.weight <= roundWeightMax; !isOpen {
 		before := r
 		r = &round{isForLarge: isForLarge, done: make(chan struct{}), index: map[place]int{}}
 		if !isForLarge {
@@ -173,6 +177,7 @@ func (r *round) add(p place, earliest int) int {
 	}
 	r.index[p] = len(r.places)
 	r.places = append(r.places, p)
+	r.weight += p.weight()
 	return len(r.places) - 1
 }
 
@@ -197,8 +202,7 @@ func (c *Cache) send(values context.Context, l *lane, r *round, key string, gath
 	growStack()
 	sending, cancel := context.WithCancel(context.WithValue(values, dispensableKey{}, true))
 	defer cancel()
-	silence := time.AfterFunc(c.o.answer, func() {
-		c.fault(key, errSlow)
+	trip := c.beginTrip(key, func() {
 		l.seal(r)
 		l.end(r, nil)
 		cancel()
@@ -209,11 +213,11 @@ func (c *Cache) send(values context.Context, l *lane, r *round, key string, gath
 	sentAt := l.seal(r)
 	answers := c.getSome(sending, r.places)
 
-	if inTime := silence.Stop(); inTime {
-		if !r.isForLarge { // its time says nothing about the reads of small values
-			c.lastTook.Store(int64(time.Since(sentAt)))
-		}
-		c.noteAnswers(keysOfPlaces(r.places), answers)
+	took := time.Since(sentAt)
+	if r.isForLarge { // its time says nothing about the reads of small values
+		took = time.Duration(c.lastTook.Load())
+	}
+	if inTime := trip.end(keysOfPlaces(r.places), answers, took); inTime {
 		l.end(r, answers)
 	}
 }

@@ -163,6 +163,31 @@ func TestRound_LeavesMostOfThePoolToTheApplication(t *testing.T) {
 	})
 }
 
+func TestRound_IsSharedByCallersWithManyKeys(t *testing.T) {
+	for _, keys := range []int{100, 101, 300, FetchKeysMax} {
+		t.Run(fmt.Sprint(keys), func(t *testing.T) {
+			withRounds(t, func(r *roundsRig) {
+				const callers = 30
+				places := make([]place, keys+callers)
+				for i := range places {
+					places[i].key = fmt.Sprint(i)
+				}
+				r.begin("old", nil, time.Second, places...) // now the values are known to be small
+				r.readers.Wait()
+				r.pipelines = nil
+
+				for first := range callers { // their lists only overlap
+					r.begin("old", nil, gatherFor+roundTrip, places[first:first+keys]...)
+				}
+				r.readers.Wait()
+				if sent := len(strings.Fields(strings.Join(r.pipelines, " "))); len(r.pipelines) != 2 || sent > 2*len(places) {
+					r.Errorf("%d callers have sent %d commands in %d pipelines, want each key at most once in each of 2", callers, sent, len(r.pipelines))
+				}
+			})
+		})
+	}
+}
+
 func TestRound_ReadsNoPlaceBeforeTheFieldThatItFollows(t *testing.T) {
 	withRounds(t, func(r *roundsRig) {
 		r.begin("old", nil, roundTrip, place{key: "first"})

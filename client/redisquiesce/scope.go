@@ -37,6 +37,7 @@ type scope struct {
 	observe     statement.Observer
 	waitsBefore int64 // for connections
 	ended       atomic.Bool
+	canceled    bool // its context has ended, and the loader may have noticed
 
 	mu           sync.Mutex
 	lineage      lineage
@@ -92,6 +93,7 @@ func (c *Cache) loadAll(ctx context.Context, requests []request, load batchLoade
 		e.validAt = began
 		e.loadedMs = loadedMs
 		e.private = private
+		e.canceled = s.canceled
 		e.slot = requests[i].slot
 		e.tokenVersions = requests[i].tokenVersions
 		if requests[i].prefix != "" {
@@ -148,8 +150,26 @@ func (s *scope) call(ctx context.Context, load batchLoader) (entries []entry, er
 		}
 	}()
 
-	return load(ctx, s.requests)
+	watched := &watchedContext{Context: ctx}
+	entries, err = load(watched, s.requests)
+	s.canceled = ctx.Err() != nil && watched.isHeeded.Load()
+	return entries, err
 }
+
+// watchedContext records whether a loader looks at the end of its context. A cancellation cannot change the result of one that does not.
+type watchedContext struct {
+	context.Context
+	isHeeded atomic.Bool
+}
+
+func (w *watchedContext) heed() context.Context {
+	w.isHeeded.Store(true)
+	return w.Context
+}
+
+func (w *watchedContext) Deadline() (time.Time, bool) { return w.heed().Deadline() }
+func (w *watchedContext) Done() <-chan struct{}       { return w.heed().Done() }
+func (w *watchedContext) Err() error                  { return w.heed().Err() }
 
 // isOutage reports whether a loader has failed because its source is unavailable. Any other error is its verdict on the row, such as
 // "account suspended", which a stale value must not hide.
@@ -193,11 +213,15 @@ func (s *scope) finish(req *request, e *entry) {
 	t := req.typed
 	s.warn(t, e)
 
-	switch {
-	case s.lineage.partial && len(s.requests) > 1: // the next batches are smaller, so that each value gets its whole lineage
+	switch keys := len(s.requests); {
+	case s.unverifiable, e.private:
 		e.ttl = 0
-		t.batchKeysMax.Store(int64(len(s.requests) / 2))
-	case s.unverifiable, s.lineage.partial && (req.bound.isStrict() || s.lineage.hasStrict()):
+	case s.lineage.partial && keys > 1:
+		e.ttl = 0
+		e.fittingKeys = max(1, min((keys+1)/2, keys*lineageKeysMax/(lineageKeysMax+s.lineage.dropped)))
+		t.warn("a batch is loaded again in parts, because its loader reads too many cached keys; "+
+			"ask for fewer keys, or read the inner cache outside the loader", "", "limit", lineageKeysMax)
+	case s.lineage.partial && (req.bound.isStrict() || s.lineage.hasStrict()):
 		e.ttl = 0
 	case s.lineage.partial:
 		left := cmp.Or(t.maxStale, maxStaleDefault) - time.Since(e.validAt)
@@ -207,11 +231,15 @@ func (s *scope) finish(req *request, e *entry) {
 		e.ttl = min(e.ttl, sideFor)
 	}
 
-	if !s.readsCaches && !t.allowsStale {
+	needsFillID := len(e.value) > smallBytesMax && !t.allowsStale
+	if !s.readsCaches && !t.allowsStale && !needsFillID {
 		copy(e.value, newHeader(req.prefix, e.loadedMs, t.id[0]))
 		return
 	}
-	parts := contents{typeID: []byte(t.id), lineage: s.lineage.encode(), row: e.value[headerBytes:]}
+	parts := contents{id: []byte(t.id), lineage: s.lineage.encode(), row: e.value[headerBytes:]}
+	if needsFillID {
+		parts.id = newFillID(t.id[0])
+	}
 	e.value = parts.appendEnvelope(newHeader(envelopePrefix(req.prefix), e.loadedMs, t.id[0]))
 }
 
@@ -263,7 +291,7 @@ func (s *scope) admit(ctx context.Context, c *Cache, requests []request) error {
 	for outer := s; outer != nil; outer = outer.parent {
 		path = slices.Insert(path, 0, outer.requests[0].key)
 		if t := requests[0].typed; t != nil && t == outer.requests[0].typed {
-			t.recursive.Store(true)
+			t.recursive.begin(loaderHabitFor)
 		}
 
 		hasOtherKeys := slices.ContainsFunc(outer.requests, func(req request) bool { return !asked[req.key] })

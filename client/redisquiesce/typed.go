@@ -353,7 +353,8 @@ func (t *Typed[K, V]) encode(key K, value V, found bool) (entry, error) {
 		return entry{}, errNotEncoded
 	}
 	if column := t.keys.Misspelled(key, value); column != "" {
-		t.warnOnce("a value is not cached, because its row spells the key otherwise than the caller, or the load has not read the column", column, "column", column)
+		t.warnOnce("a value is not cached, because its row spells the key otherwise than the caller, or the load has not read the column, "+
+			"or has left a key of 0 out of its query", column, "column", column)
 		return e, nil
 	}
 

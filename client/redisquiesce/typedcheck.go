@@ -38,7 +38,7 @@ func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []by
 	fresh, err := c.loadOne(ctx, req)
 
 	// The pause limits the checks, and lets a writer that removes its keys itself do so.
-	if pause(ctx, checkEvery) != nil || err != nil {
+	if pause(ctx, checkEvery) != nil || err != nil || fresh.canceled {
 		return
 	}
 

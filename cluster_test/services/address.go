@@ -19,6 +19,7 @@ type Address struct {
 	cut  context.CancelFunc
 
 	delay atomic.Int64 // a time.Duration
+	once  atomic.Int64 // a time.Duration
 	turn  atomic.Uint64
 }
 
@@ -52,6 +53,9 @@ func (a *Address) Move(servers ...string) { a.to.Store(servers) }
 // Delay holds back everything that a client sends from now on, as a distant or busy server does.
 func (a *Address) Delay(by time.Duration) { a.delay.Store(int64(by)) }
 
+// DelayOnce holds back the next thing that any client sends, as a lost packet does. The other connections go on.
+func (a *Address) DelayOnce(by time.Duration) { a.once.Store(int64(by)) }
+
 // delayedWriter waits for the delay of its address before each write.
 type delayedWriter struct {
 	io.Writer
@@ -59,7 +63,7 @@ type delayedWriter struct {
 }
 
 func (w delayedWriter) Write(sent []byte) (int, error) {
-	if delay := time.Duration(w.address.delay.Load()); delay > 0 {
+	if delay := time.Duration(w.address.delay.Load() + w.address.once.Swap(0)); delay > 0 {
 		<-time.After(delay)
 	}
 	return w.Writer.Write(sent)

@@ -29,7 +29,7 @@ type part struct {
 	column, spelling string
 	after            string
 	inKey            field
-	inValue          *field // nil if all keys that find a row are spelled alike, or the value lacks the column
+	inValue          *field // nil if the value lacks the column, or only bytes stand for it
 }
 
 // tokens matches a doubled brace, which stands for one, a column in braces, or a single brace, which is a mistake.
@@ -127,7 +127,11 @@ func (t *Template[K, V]) bindKey(key reflect.Type) error {
 
 func (p *part) bindValue(value reflect.Type) {
 	f := fieldOf(value, p.column)
-	if f != nil && f.class != classNone && (p.inKey.class == classText || f.class == classText) {
+	if f == nil || f.class == classNone {
+		return
+	}
+	areIntegers := p.inKey.class == classInteger && f.class == classInteger
+	if areIntegers || p.inKey.class == classText || f.class == classText {
 		p.inValue = f
 	}
 }
@@ -169,7 +173,15 @@ func (t *Template[K, V]) Misspelled(key K, value V) string {
 			continue
 		}
 		asked, _ := p.inKey.spell(reflect.ValueOf(key), p.spelling)
-		if stored, ok := p.inValue.spell(reflect.ValueOf(value), p.spelling); !ok || stored != asked {
+		stored, ok := p.inValue.spell(reflect.ValueOf(value), p.spelling)
+
+		// An integer has one spelling, so another number is usually the id of a related row, or a column that the loader has not read.
+		// But GORM leaves a zero out of a condition, and then returns any row.
+		areIntegers := p.inKey.class == classInteger && p.inValue.class == classInteger
+		if areIntegers && (asked != "0" || !ok) {
+			continue
+		}
+		if !ok || stored != asked {
 			return p.column
 		}
 	}

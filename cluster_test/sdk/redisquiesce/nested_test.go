@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -267,6 +268,56 @@ func TestNested_LargeBatchIsNeverStaleAndIsCachedInParts(t *testing.T) {
 	}
 	if ttl := s.client.PTTL(t.Context(), s.prefix+"post:99").Val(); ttl < time.Minute {
 		t.Errorf("the post is cached for %s, want about an hour", ttl)
+	}
+}
+
+func TestNested_OnlyTheBatchThatInheritsTooManyKeysIsSplit(t *testing.T) {
+	t.Parallel()
+	b := newBounded(t)
+	users := b.numbers(redisquiesce.MaxStale(0))
+	teams := newCounters(t, b.cache, "team:{id}", users.Get, redisquiesce.MaxStale(0))
+
+	// The teams below 2 have 129 members each, and all others have one.
+	var batches []int
+	var errSecondLoad error
+	loadTeams := func(ctx context.Context, ids []int) (map[int]int64, error) {
+		if batches = append(batches, len(ids)); len(batches) > 1 && errSecondLoad != nil {
+			return nil, errSecondLoad
+		}
+		sizes := map[int]int64{}
+		for _, id := range ids {
+			members := []int{0}
+			if id < 2 {
+				members = idsBelow(129 * (id + 1))[129*id:]
+			}
+			found, err := users.GetMany(ctx, members, nil)
+			if err != nil {
+				return nil, err
+			}
+			sizes[id] = int64(len(found))
+		}
+		return sizes, nil
+	}
+
+	for _, c := range []struct {
+		name        string
+		ids         []int
+		err         error
+		wantBatches []int
+	}{
+		{"two large teams, and a failing second load", idsBelow(2), errDown, []int{2, 1}},
+		{"two large teams", idsBelow(2), nil, []int{2, 1, 1}},
+		{"the same again", idsBelow(2), nil, nil},
+		{"a page of small teams", idsBelow(102)[2:], nil, []int{100}},
+	} {
+		batches, errSecondLoad = nil, c.err
+		got, err := teams.GetMany(t.Context(), c.ids, loadTeams)
+		if err != nil || len(got) != len(c.ids) || !slices.Equal(batches, c.wantBatches) {
+			t.Errorf("%s: got %d values from the batches %v, want %d from %v: %v", c.name, len(got), batches, len(c.ids), c.wantBatches, err)
+		}
+	}
+	if n := b.said("loaded again in parts"); n != 1 {
+		t.Errorf("the log has %d warnings, want 1", n)
 	}
 }
 

@@ -21,7 +21,8 @@ import (
 const (
 	pageBytes   = 50_000
 	headerBytes = 18
-	settleFor   = 1100 * time.Millisecond // a little more than a copy needs until its header is enough
+
+	compareWholeFor = 1100 * time.Millisecond // a little more than the copy of a value without a fill id needs until its header is enough
 )
 
 type largePage struct {
@@ -40,12 +41,16 @@ type largePages struct {
 func newLargePages(t *testing.T, rdb redis.UniversalClient, version *atomic.Int64) largePages {
 	t.Cleanup(func() { _ = rdb.Close() })
 	p := largePages{T: t, version: version, cache: newCache(t, rdb, redisquiesce.InMemory(1<<20))}
+	p.open()
+	return p
+}
+
+func (p *largePages) open(options ...redisquiesce.TypedOption) {
 	var err error
 	p.pages, err = redisquiesce.NewTyped(p.cache, "page:{id}", time.Hour, func(context.Context, int) (largePage, error) {
-		return largePage{strings.Repeat("x", pageBytes), version.Load()}, nil
-	}, redisquiesce.CheckShare(0))
-	must(t, err)
-	return p
+		return largePage{strings.Repeat("x", pageBytes), p.version.Load()}, nil
+	}, append(options, redisquiesce.CheckShare(0))...)
+	must(p.T, err)
 }
 
 // wantCurrent may be called while the version rises.
@@ -59,8 +64,7 @@ func (p largePages) wantCurrent(oldest int64, when string) {
 // settle reads the page until its header is enough.
 func (p largePages) settle() {
 	p.Helper()
-	for _, pause := range []time.Duration{0, 0, settleFor} {
-		time.Sleep(pause)
+	for range 3 {
 		p.wantCurrent(p.version.Load(), "without a change")
 	}
 }
@@ -117,21 +121,72 @@ func TestInMemory_ChecksALargeValueByItsHeaderAndSeesEachChange(t *testing.T) {
 
 func TestInMemory_TellsTwoFillsWithTheSameHeaderApart(t *testing.T) {
 	t.Parallel()
+	for name, hasFillID := range map[string]bool{"this SDK": true, "an earlier SDK": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := services.OwnRedis(t)
+			p := newLargePages(t, redis.NewClient(&redis.Options{Addr: server.Addr}), new(atomic.Int64))
+			other := newLargePages(t, redis.NewClient(&redis.Options{Addr: server.Addr}), p.version)
+
+			// Both loads begin in the same millisecond, and draw the same random bits. An earlier SDK puts the id of the type into
+			// the envelope, and its first byte into the header.
+			number := "\x00\x00\x00\x00\x01\x00\x00\x07"
+			if !hasFillID {
+				number += "\x02\x00type id"
+			}
+			for version := range int64(2) {
+				p.version.Store(version)
+				server.Do("DEL", "page:1")
+				other.wantCurrent(version, "on the instance that loads")
+				server.Do("SETRANGE", "page:1", headerBytes-8, number)
+
+				time.Sleep(time.Duration(version) * compareWholeFor) // age alone must not make the header enough
+				p.wantCurrent(version, "after a fill with the same header")
+			}
+		})
+	}
+}
+
+func TestInMemory_FetchesEachFillOfALargeValueOnce(t *testing.T) {
+	t.Parallel()
+	const fills = 3
 	server := services.OwnRedis(t)
 	p := newLargePages(t, redis.NewClient(&redis.Options{Addr: server.Addr}), new(atomic.Int64))
-	other := newLargePages(t, redis.NewClient(&redis.Options{Addr: server.Addr}), p.version)
-	other.wantCurrent(0, "at first")
-	p.wantCurrent(0, "at first")
-	header := server.Do("GETRANGE", "page:1", 0, headerBytes-1)
 
-	// The next load has begun in the same millisecond, and has drawn the same random bits.
-	p.version.Store(1)
-	server.Do("DEL", "page:1")
-	other.wantCurrent(1, "after the change")
-	server.Do("SETRANGE", "page:1", 0, header)
+	before := bytesSentBy(t, server)
+	for range fills {
+		version := p.version.Add(1)
+		server.Do("DEL", "page:1")
+		for range 20 {
+			p.wantCurrent(version, "after a change")
+		}
+	}
+	if n := (bytesSentBy(t, server) - before) / pageBytes; n != fills {
+		t.Errorf("Redis has sent the page %d times, want %d", n, fills)
+	}
+}
 
-	time.Sleep(settleFor) // age alone must not settle the first copy
-	p.wantCurrent(1, "after a fill with the same header")
+func TestInMemory_ReadsHeadersAgainWhenRedisAcceptsGetRangeAgain(t *testing.T) {
+	t.Parallel()
+	b := newBounded(t, redisquiesce.InMemory(1<<20))
+	p := largePages{T: t, version: new(atomic.Int64), cache: b.cache}
+	p.open(redisquiesce.MaxStale(0))
+	p.settle()
+
+	b.server.Do("ACL", "SETUSER", "default", "-getrange")
+	for range 5 {
+		p.settle()
+	}
+	b.server.Do("ACL", "SETUSER", "default", "+getrange")
+	harness.Until(t, "a hit that fetches only the header", func() bool {
+		before := bytesSentBy(t, b.server)
+		p.wantCurrent(0, "after the refusals")
+		return bytesSentBy(t, b.server)-before < pageBytes
+	})
+
+	if refusals, recoveries := b.said("refuses GETRANGE"), b.said("accepts GETRANGE again"); refusals != 1 || recoveries != 1 {
+		t.Errorf("the log has %d refusals and %d recoveries, want one of each", refusals, recoveries)
+	}
 }
 
 func TestInMemory_ComparesTheBytesOfAFetchWholeEvenIfTheyLookLikeAHeader(t *testing.T) {

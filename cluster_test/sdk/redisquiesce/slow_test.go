@@ -1,7 +1,9 @@
 package redisquiesce_test
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
 // hangingOnce returns a loader whose first call ignores its context, and hangs until the test ends. Later calls return 7.
@@ -65,13 +68,19 @@ func TestLoadFor_LoaderThatIgnoresItLosesItsExtraSlot(t *testing.T) {
 	})
 }
 
-// ownLoad is the loader of a waiter. It returns only when it is canceled.
-type ownLoad struct{ began, canceled chan struct{} }
+// ownLoad is the loader of a waiter. Without a query, it returns only when it is canceled.
+type ownLoad struct {
+	began, canceled chan struct{}
+	query           func(context.Context) (int64, error)
+}
 
-func newOwnLoad() ownLoad { return ownLoad{make(chan struct{}), make(chan struct{})} }
+func newOwnLoad() ownLoad { return ownLoad{began: make(chan struct{}), canceled: make(chan struct{})} }
 
 func (o ownLoad) load(ctx context.Context, _ int) (int64, error) {
 	close(o.began)
+	if o.query != nil {
+		return o.query(ctx)
+	}
 	<-ctx.Done()
 	close(o.canceled)
 	return -1, ctx.Err()
@@ -129,20 +138,58 @@ func beginRace(ctx context.Context, t *testing.T, read read, own ownLoad) (s sto
 	return s, waiter
 }
 
-func TestWaiter_TakesTheStoredValueIfThatComesBeforeItsOwn(t *testing.T) {
-	t.Parallel()
-	own := newOwnLoad()
-	s, waiter := beginRace(t.Context(), t, func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
-		return newCounters(t, cache, prefix+"{id}", load).Get(ctx, 1)
-	}, own)
-	s.wantResult(waiter, "7", "the waiter")
-	s.wait("the end of the waiter's load", own.canceled)
+func getFirst(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
+	return newCounters(t, cache, prefix+"{id}", load).Get(ctx, 1)
 }
 
-// Such a loader may be using its caller's connection, which a cancellation would close.
-func TestWaiter_WithALoaderOfItsOwnTakesTheStoredValueWhenItsTimeIsUp(t *testing.T) {
+func TestWaiter_TakesTheStoredValueBeforeItsDeadlineAndLeavesItsLoaderRunning(t *testing.T) {
+	t.Parallel()
+	own := newOwnLoad()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	s, waiter := beginRace(ctx, t, func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
+		value, err := getFirst(ctx, t, cache, prefix, load)
+		return value, cmp.Or(err, ctx.Err())
+	}, own)
+	s.wantResult(waiter, "7", "the waiter")
+
+	select {
+	case <-own.canceled:
+		t.Error("the loader was canceled, which closes its connection")
+	case <-ctx.Done():
+	}
+}
+
+func TestWaiter_KeepsTheConnectionThatItsLoaderUses(t *testing.T) {
+	t.Parallel()
+	db, err := sql.Open("mysql", services.Require(t).MySQLDSN)
+	must(t, err)
+	defer db.Close()
+	pinned, err := db.Conn(t.Context())
+	must(t, err)
+	defer pinned.Close()
+	_, err = pinned.ExecContext(t.Context(), "DO GET_LOCK(DATABASE(), 0)")
+	must(t, err)
+
+	own := newOwnLoad()
+	own.query = func(ctx context.Context) (n int64, err error) {
+		err = pinned.QueryRowContext(ctx, "SELECT 7 + SLEEP(1)").Scan(&n)
+		return n, err
+	}
+	s, waiter := beginRace(t.Context(), t, getFirst, own)
+	s.wantResult(waiter, "7", "the waiter")
+
+	var holdsLock bool
+	if err := pinned.QueryRowContext(t.Context(), "SELECT IS_USED_LOCK(DATABASE()) = CONNECTION_ID()").Scan(&holdsLock); !holdsLock {
+		t.Errorf("the waiter has lost its lock: %v", err)
+	}
+}
+
+// A loader may be using its caller's connection, which a cancellation would close.
+func TestWaiter_WaitsForItsLoaderAndTakesTheStoredValueWhenItsTimeIsUp(t *testing.T) {
 	t.Parallel()
 	for name, read := range map[string]read{
+		"Get": getFirst,
 		"a batch loader": func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
 			values, err := newCounters(t, cache, prefix+"{id}", load).GetMany(ctx, []int{1, 2}, func(ctx context.Context, _ []int) (map[int]int64, error) {
 				n, err := load(ctx, 1)
@@ -182,7 +229,7 @@ func TestWaiter_RemembersNothingOfItsCanceledLoad(t *testing.T) {
 	t.Parallel()
 	own := newOwnLoad()
 	s, waiter := beginRace(t.Context(), t, func(ctx context.Context, t *testing.T, _ *redisquiesce.Cache, prefix string, load loader) (any, error) {
-		cache := newStore(t).process(redisquiesce.InMemory(1<<20), redisquiesce.WaitFor(10*time.Millisecond))
+		cache := newStore(t).process(redisquiesce.InMemory(1<<20), redisquiesce.WaitFor(10*time.Millisecond), redisquiesce.LoadFor(3*time.Second))
 		numbers := newCounters(t, cache, prefix+"{id}", func(ctx context.Context, id int) (int64, error) {
 			fallback, _ := load(ctx, id)
 			return fallback, nil
@@ -191,39 +238,36 @@ func TestWaiter_RemembersNothingOfItsCanceledLoad(t *testing.T) {
 		if n, err := numbers.Get(ctx, 1); n != 7 {
 			return n, err
 		}
-		time.Sleep(shortBound) // in which the canceled loader returns
 		return numbers.Get(ctx, 1)
 	}, own)
 	s.wantResult(waiter, "7", "the waiter's second read")
 }
 
 // newImpatientContest has a waiter that has begun its own load.
-func newImpatientContest(t *testing.T, load loader, began <-chan struct{}) (c *contest, result <-chan fetched) {
+func newImpatientContest(t *testing.T, own ownLoad, loadFor time.Duration) (c *contest, result <-chan fetched) {
 	connect := oneServer(t)
 	c = &contest{store: store{T: t, client: connect()}}
 	rdb := connect()
 	t.Cleanup(func() { _, _ = rdb.Close(), c.client.Close() })
 	rdb.AddHook(&c.polls)
-	c.cache = newCache(t, rdb, redisquiesce.WaitFor(10*time.Millisecond), redisquiesce.LoadFor(time.Hour), redisquiesce.LeaseFor(time.Hour))
+	c.cache = newCache(t, rdb, redisquiesce.WaitFor(10*time.Millisecond), redisquiesce.LoadFor(loadFor), redisquiesce.LeaseFor(time.Hour))
 	c.giveLeaseTo("a stranger")
 
-	result = c.beginGet(newCounters(t, c.cache, "n:{id}", load))
-	c.wait("the waiter's own load", began)
+	result = c.beginGet(newCounters(t, c.cache, "n:{id}", own.load))
+	c.wait("the waiter's own load", own.began)
 	return c, result
 }
 
-func TestWaiter_TakesAHandoverIfThatComesBeforeItsOwnResult(t *testing.T) {
+func TestWaiter_TakesAHandoverIfItsOwnLoadTimesOut(t *testing.T) {
 	t.Parallel()
-	own := newOwnLoad()
-	c, result := newImpatientContest(t, own.load, own.began)
+	c, result := newImpatientContest(t, newOwnLoad(), 3*time.Second)
 	c.beginLoad(7)()
 	c.wantResult(result, "7", "the waiter")
 }
 
 func TestWaiter_KeepsNoLeaseDuringItsOwnLoad(t *testing.T) {
 	t.Parallel()
-	own := newOwnLoad()
-	c, _ := newImpatientContest(t, own.load, own.began)
+	c, _ := newImpatientContest(t, newOwnLoad(), time.Hour)
 
 	c.do("HSET", cacheGuardOf("n:1"), "x", 0)
 	harness.Until(t, "the expired lease to be taken and released", func() bool { return c.do("HEXISTS", cacheGuardOf("n:1"), "l") == int64(0) })

@@ -110,6 +110,35 @@ func TestTyped_SpreadsExpiriesAndRemembersAbsentRowsBriefly(t *testing.T) {
 	}
 }
 
+func TestTyped_CachesNoOtherRowUnderTheKeyZero(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ key, rowID, wantLoads int }{
+		"a query that has left the zero out": {key: 0, rowID: 1, wantLoads: 2},
+		"the row zero":                       {key: 0, rowID: 0, wantLoads: 1},
+		"a query without the column":         {key: 5, rowID: 0, wantLoads: 1},
+		"a related row":                      {key: 5, rowID: 77, wantLoads: 1},
+	} {
+		users, loads := typed(newStore(t), name+":{id}", func(int) (user, error) { return user{ID: c.rowID}, nil })
+		for range 2 {
+			_, err := users.Get(t.Context(), c.key)
+			must(t, err)
+		}
+		if *loads != c.wantLoads {
+			t.Errorf("%s: two reads have made %d loads, want %d", name, *loads, c.wantLoads)
+		}
+	}
+}
+
+func TestTyped_CachesAValueWithoutAKey(t *testing.T) {
+	t.Parallel()
+	settings, loads := typed(newStore(t), "settings", func(struct{}) (string, error) { return "dark", nil })
+	for range 2 {
+		if got, err := settings.Get(t.Context(), struct{}{}); got != "dark" || *loads != 1 {
+			t.Errorf(`got %q after %d loads, want "dark" after 1: %v`, got, *loads, err)
+		}
+	}
+}
+
 func TestTyped_ServesAValueThatCannotBeEncoded(t *testing.T) {
 	t.Parallel()
 	users, _ := typed(newStore(t), "{id}", func(id int) (*user, error) {

@@ -1,0 +1,62 @@
+package redisquiesce_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+)
+
+func TestLoad_IsStoredAfterItsCancellationOnlyIfItCannotHaveNoticed(t *testing.T) {
+	t.Parallel()
+	fetch := func(result error) read {
+		return func(ctx context.Context, _ *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
+			return cache.Fetch(ctx, prefix+"1", time.Hour, func(ctx context.Context) ([]byte, error) {
+				_, _ = load(ctx, 1)
+				return []byte("0"), result
+			})
+		}
+	}
+	for name, read := range map[string]read{
+		"Get":                 getFirst,
+		"Fetch":               fetch(nil),
+		"Fetch without a row": fetch(redisquiesce.ErrNotFound),
+		"a batch loader": func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
+			return newCounters(t, cache, prefix+"{id}", load).GetMany(ctx, []int{1}, func(ctx context.Context, _ []int) (map[int]int64, error) {
+				_, err := load(ctx, 1)
+				return nil, err
+			})
+		},
+	} {
+		for habit, heedsContext := range map[string]bool{"overlooks an error": true, "ignores its context": false} {
+			t.Run(name+" "+habit, func(t *testing.T) {
+				t.Parallel()
+				s := newStore(t)
+				cache := s.process(redisquiesce.LoadFor(shortBound), redisquiesce.LeaseFor(time.Hour), redisquiesce.Negative("", time.Hour))
+				ctx, leave := context.WithCancel(t.Context())
+				defer leave()
+
+				_, err := read(ctx, t, cache, s.prefix, func(ctx context.Context, _ int) (int64, error) {
+					leave()
+					if heedsContext {
+						<-ctx.Done()
+					} else {
+						time.Sleep(2 * shortBound)
+					}
+					return 0, nil
+				})
+				if err != nil && !errors.Is(err, context.Canceled) {
+					t.Fatal(err)
+				}
+
+				harness.Until(t, "the lease to end", func() bool { return s.do("HEXISTS", cacheGuardOf(s.prefix+"1"), "l") == int64(0) })
+				if isStored := s.do("EXISTS", s.prefix+"1") == int64(1); isStored == heedsContext {
+					t.Errorf("the result is stored: %t, want %t", isStored, !heedsContext)
+				}
+			})
+		}
+	}
+}
