@@ -1,11 +1,14 @@
 package ordinary
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
@@ -14,11 +17,26 @@ import (
 
 // These tests check that a doubt about a cache ends only on evidence.
 
+// lateReasons can fail the barrier of a correct cache on a slow machine, so they do not show a doubt.
+var lateReasons = []string{api.CacheCatchingUp, api.CacheTargetSilent, api.CacheSourceSilent, api.CacheChangesUnread,
+	api.CacheEventsPending, api.CacheTableUnchecked}
+
+// expectFalseBarrier requires that the cluster fails a barrier because it doubts the cache. After a timeout, a failed request or a
+// late reason it asks again, and no barrier may be true meanwhile.
 func (w *world) expectFalseBarrier(cache, when string) {
 	w.Helper()
-	if w.client.Barrier(w.Context(), cache) == nil {
-		w.Fatalf("got a true barrier for %s %s, want a false one", cache, when)
-	}
+	harness.Eventually(w, time.Minute, fmt.Sprintf("a barrier that doubts %s %s", cache, when), func() error {
+		err := w.client.Barrier(w.Context(), cache)
+		if err == nil {
+			w.Fatalf("got a true barrier for %s %s, want a false one", cache, when)
+		}
+
+		behind, isAnswer := errors.AsType[*client.CacheBehindError](err)
+		if !isAnswer || behind.Cache != cache || slices.Contains(lateReasons, behind.Reason) {
+			return err
+		}
+		return nil
+	})
 }
 
 // compare runs a reconciliation to its end, whatever it finds.

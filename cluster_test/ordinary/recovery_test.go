@@ -117,9 +117,10 @@ func TestMigration_ThatBreaksOneTemplateLeavesTheOthersAtWork(t *testing.T) {
 			w := adoptUsers(t)
 			w.exec("ALTER TABLE users %s", clause)
 			status := w.awaitReason("users", api.CacheTableChanged)
-			if !strings.Contains(status.Why, "user:{login}") || w.client.Barrier(t.Context(), "users") == nil {
-				t.Errorf("got the status %q, want one that names the template, and a false barrier", status.Why)
+			if !strings.Contains(status.Why, "user:{login}") {
+				t.Errorf("got the status %q, want one that names the template", status.Why)
 			}
+			w.expectFalseBarrier("users", "while a template is broken")
 
 			w.store("users:1", "user:ann")
 			w.exec("UPDATE users SET n = 1")
