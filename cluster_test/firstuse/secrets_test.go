@@ -58,7 +58,9 @@ func TestSecrets_NoReaderSeesAKeyAndNothingKeepsAPassword(t *testing.T) {
 	u.Must(t, "quiesce backup save state.backup")
 	u.Write(t, "log", node.Output())
 	u.want(`grep -rlaF -e "$(sed -n 's/^mysql.main=//p' quiesce-node/passwords)" -e 'w#rd' -e 'w%23rd' log notices state.backup quiesce-node/data`, 1)
-	u.want("grep -ac 'unknown command auth' state.backup log", 0) // so the search above could read them
+	for _, searched := range []string{"log", "state.backup", "quiesce-node/data"} {
+		u.want("grep -rlaF 'unknown command auth' "+searched, 0) // so the search above could read the error there
+	}
 	u.want("grep -c plum notices", 1)
 }
 
@@ -74,21 +76,24 @@ func (u *user) leaveKeysBehind() {
 	u.exec("UPDATE shop.accounts SET note = 'plumvalue2'")
 	u.redis.Do("SET", "accounts:plumkey8", plantedValue)
 
+	// The cluster refuses a reconciliation while another one of the cache runs, so these requests are repeated.
 	const ranged = `"range":{"from":["plumkey1"],"to":["plumkey4"]}`
-	for _, script := range []string{
+	for _, request := range []string{
 		`call /v1/cleanups -d '{"target":"cache","patterns":["visit:*"],"dry_run":true}'`,
 		`call /v1/cleanups -d '{"target":"cache","patterns":["visit:plumkey1"],"dry_run":true}'`,
 		`call /v1/mappings/accounts/schedule -X PUT -d '{"cron":"@daily",` + ranged + `}'`,
 		`call /v1/reconciliations -d '{"mapping":"accounts",` + ranged + `}'`,
-		"quiesce key check accounts plumkey2",
-		"quiesce key timeline accounts plumkey2",
-		"quiesce outbox dead replay --all",
-		"quiesce reconciliation run pages",
-		"quiesce cache repair carts --yes",
 	} {
-		out, code := u.Try(u.t, withCurl+script) // some report the damage with their exit code
-		u.t.Logf("$ %s\nexits with %d: %s", script, code, out)
+		u.await(withCurl+request+` -w ' status=%{http_code}'`, 0, " status=20")
 	}
+
+	// Some commands report the damage with their exit code.
+	const exitKeyDiffers, exitDifferent = 1, 65
+	u.await("quiesce key check accounts plumkey2", exitKeyDiffers, "accounts:plumkey2")
+	u.want("quiesce key timeline accounts plumkey2", 0)
+	u.await("quiesce outbox dead replay --all; quiesce audit -o json", 0, "the first of ")
+	u.await("quiesce reconciliation run pages", exitDifferent)
+	u.await("quiesce cache repair carts --yes", exitDifferent, "awaits approval")
 	u.await("quiesce why", 0, "cart:"+plantedKey+"9")
 }
 
