@@ -42,7 +42,7 @@ func TestRow_ThatCannotHaveAKeyHoldsUpNoOther(t *testing.T) {
 			for cache, entry := range modes {
 				w.exec("CREATE TABLE %s (id INT PRIMARY KEY, title VARCHAR(700) COLLATE utf8mb4_general_ci NOT NULL, "+
 					"lang CHAR(2) CHARSET ascii NOT NULL DEFAULT 'en', n INT DEFAULT 0, UNIQUE (title, lang))", cache)
-				w.exec("INSERT INTO %s (id, title) VALUES (1, 'plain')", cache)
+				w.exec("INSERT INTO %s (id, title) VALUES (1, 'plain'), (2, 'other')", cache)
 				entries = append(entries, fmt.Sprintf("%s: {%s, way: %s}", cache, entry, way))
 			}
 			w.declare(strings.Join(entries, "\n  "))
@@ -61,19 +61,20 @@ func TestRow_ThatCannotHaveAKeyHoldsUpNoOther(t *testing.T) {
 			}
 
 			for cache := range modes {
-				services.Exec(t, w.db, "UPDATE "+cache+" SET title = ?", "odd\x7f")
+				services.Exec(t, w.db, "UPDATE "+cache+" SET title = ? WHERE id = 1", "odd\x7f")
 				w.expectTrueBarrier(cache, "after an odd title")
 				w.operator.Run(t, "quiesce why cache/"+cache+" || true").Want(t, 0, `title="odd\x7f"`)
 
 				// The row must not keep a repair from ending either.
 				w.operator.Try(t, "quiesce cache repair --yes "+cache)
 				w.awaitCurrent(cache)
+				w.changeBothRows(cache, "after a repair")
 			}
 		})
 	}
 }
 
-// retitle gives the only row an odd title, and then its plain one again.
+// retitle gives the first row an odd title, and then its plain one again.
 func (w *world) retitle(cache, title string) {
 	w.Helper()
 	key, byID := cache+":plain:en", cache+"_id:1"
@@ -84,21 +85,41 @@ func (w *world) retitle(cache, title string) {
 		w.redis.Do("SET", key, `{"id":1,"n":0}`)
 	}
 
-	services.Exec(w, w.db, "UPDATE "+cache+" SET title = ?", title)
+	services.Exec(w, w.db, "UPDATE "+cache+" SET title = ? WHERE id = 1", title)
 	w.expectTrueBarrier(cache, when)
 	w.expectGone(key, byID)
 
 	if cache == "adopted" {
 		w.store(byID)
 	}
-	w.exec("UPDATE %s SET n = n + 1", cache)
-	w.expectTrueBarrier(cache, when)
+	w.changeBothRows(cache, when)
 	w.expectGone(byID)
 
-	w.exec("UPDATE %s SET title = 'plain', n = 0", cache)
+	w.exec("UPDATE %s SET title = 'plain', n = 0 WHERE id = 1", cache)
 	w.expectTrueBarrier(cache, when)
 	if cache == "written" {
 		w.expectKept(key)
+	}
+}
+
+// changeBothRows changes the row with the odd title and the other row in one statement, and checks the key of the other row.
+func (w *world) changeBothRows(cache, when string) {
+	w.Helper()
+	const value = `{"id":2,"n":%d}`
+	key := cache + ":other:en"
+	n := services.Value[int](w, w.db, "SELECT n FROM "+cache+" WHERE id = 2")
+	if cache == "adopted" {
+		w.store(key)
+	} else if cache == "present" {
+		w.redis.Do("SET", key, fmt.Sprintf(value, n))
+	}
+
+	w.exec("UPDATE %s SET n = n + 1", cache)
+	w.expectTrueBarrier(cache, when)
+	if cache == "adopted" {
+		w.expectGone(key)
+	} else if got, want := w.redis.Client.Get(w.Context(), key).Val(), fmt.Sprintf(value, n+1); got != want {
+		w.Errorf("%s has %q %s, want %s", key, got, when, want)
 	}
 }
 
