@@ -1,4 +1,5 @@
-// Command node is quiesce-node under the path that the first releases had.
+// Command node is the entry point of the server: one node of a Quiesce cluster. cmd/quiesce-node is the same program, under the name
+// that go install and the packages give it.
 package main
 
 import "github.com/quiescehq/quiesce/internal/node/nodecmd"
