@@ -58,7 +58,7 @@ func TestTypes_DocsShowWhatEndsUpInRedis(t *testing.T) {
 		err = os.WriteFile(typesDoc, []byte(intro+typesHead+strings.Join(want, "")), 0o644)
 	}
 	if err != nil || !*update {
-		t.Errorf("%s is not what %s does (go test ./mysql -run %s -update writes it anew, on each server): %v\n%s", typesDoc, own, t.Name(), err, strings.Join(want, ""))
+		t.Errorf("%s is not what %s does (go test ./internal/mysql -run %s -update writes it anew, on each server): %v\n%s", typesDoc, own, t.Name(), err, strings.Join(want, ""))
 	}
 }
 
