@@ -128,7 +128,7 @@ func (t *trip) fail(key string, err error) {
 	}
 }
 
-// end takes the answers for some keys, and reports whether they have come in time.
+// end takes the answers for some keys, and how long they took, or 0. It reports whether they have come in time.
 func (t *trip) end(keys []string, answers []answer, took time.Duration) bool {
 	t.doubt.Stop()
 	if !t.timeout.Stop() {
@@ -136,7 +136,7 @@ func (t *trip) end(keys []string, answers []answer, took time.Duration) bool {
 	}
 
 	c := t.cache
-	if t.speaksForRedis() || c.isCluster() {
+	if took > 0 && (t.speaksForRedis() || c.isCluster()) {
 		c.lastTook.Store(int64(took))
 	}
 	if t.speaksForRedis() && !isSilence(answers[0].err) {

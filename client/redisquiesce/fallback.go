@@ -17,9 +17,10 @@ func (f *fallback) begin(d time.Duration) bool {
 	return f.since.CompareAndSwap(nil, &now)
 }
 
-// end is called when the reason is known to be gone. It reports whether the fallback had begun.
+// end is called when the reason seems to be gone, and reports whether that ends the fallback. It does not in the second after the fallback
+// has lapsed, because another server may still have the reason.
 func (f *fallback) end() bool {
-	return f.since.Load() != nil && f.since.Swap(nil) != nil
+	return f.since.Load() != nil && time.Since(*f.until.Load()) > time.Second && f.since.Swap(nil) != nil
 }
 
 func (f *fallback) applies() bool {

@@ -64,6 +64,8 @@ type Cache struct {
 	withoutGetRange fallback    // see noteRefusedGetRange
 	sawRenamedKey   atomic.Bool // see usesMemory
 
+	warnOfCanceled sync.Once
+
 	lastTook          atomic.Int64 // the time.Duration of the last answer
 	answeredTripBegan atomic.Int64 // the latest beginning of a trip that has got an answer; time since began
 	probing           atomic.Bool

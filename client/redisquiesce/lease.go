@@ -14,6 +14,9 @@ import (
 // pollPart limits the pause between two polls to a part of the wait so far.
 const pollPart = 6 // wait / pollPart
 
+// secondSplitPart makes the parts of a batch much smaller if a split has not helped, as when all values inherit the same keys.
+const secondSplitPart = 16
+
 // step is the next stage of the read path that a task has to pass.
 type step uint8
 
@@ -204,7 +207,7 @@ func (j *job) loadAndStore(ctx context.Context) bool {
 	c.mu.Lock()
 	j.leased = requests
 	c.mu.Unlock()
-	succeeded := j.load(c.withPrimary(ctx, unchanged), tasks, len(tasks), &c.counts.loads)
+	succeeded := j.load(c.withPrimary(ctx, unchanged), tasks, &c.counts.loads)
 
 	// Later callers look in Redis. So from here on, nobody brings an earlier deadline.
 	c.mu.Lock()
@@ -223,9 +226,9 @@ func (j *job) loadAndStore(ctx context.Context) bool {
 	return succeeded
 }
 
-// load calls the batch loader for size tasks at a time, or the loader of each task. It returns false after an error.
-func (j *job) load(ctx context.Context, tasks []*task, size int, count *atomic.Uint64) bool {
-	load := j.loadBatch
+// load calls the batch loader, or the loader of each task. It returns false after an error.
+func (j *job) load(ctx context.Context, tasks []*task, count *atomic.Uint64) bool {
+	size, load := len(tasks), j.loadBatch
 	if load == nil {
 		size, load = 1, loadSingle
 	}
@@ -249,7 +252,8 @@ func (j *job) load(ctx context.Context, tasks []*task, size int, count *atomic.U
 		}
 
 		// If the second load of a batch fails, its caller still gets the values of the first.
-		if isSecondLoad := part[0].next == stepDone; isSecondLoad && (err != nil || entries[0].canceled) {
+		isSecondLoad := part[0].next == stepDone
+		if isSecondLoad && (err != nil || entries[0].canceled) {
 			return false
 		}
 		for i, t := range part {
@@ -262,13 +266,28 @@ func (j *job) load(ctx context.Context, tasks []*task, size int, count *atomic.U
 			return false
 		}
 
-		// Nothing tells which value has inherited which key, so only smaller batches can give each value its whole lineage.
 		overflowed := slices.IndexFunc(entries, func(e entry) bool { return e.fittingKeys > 0 })
-		if overflowed >= 0 && !part[0].leasedAt.IsZero() && !j.load(ctx, part, entries[overflowed].fittingKeys, count) {
-			return false
+		if overflowed >= 0 && !part[0].leasedAt.IsZero() {
+			fitting := entries[overflowed].fittingKeys
+			if isSecondLoad {
+				fitting = max(1, fitting/secondSplitPart)
+			}
+			j.loadInParts(ctx, part, fitting, time.Since(began))
 		}
 	}
 	return true
+}
+
+// loadInParts loads a batch again that has inherited too many keys, because nothing tells which value has inherited which. The caller has
+// its values already, so no part begins that might be canceled.
+func (j *job) loadInParts(ctx context.Context, tasks []*task, size int, firstLoadTime time.Duration) {
+	for part := range slices.Chunk(tasks, size) {
+		deadline, limited := ctx.Deadline()
+		isShortOfTime := limited && time.Until(deadline) < firstLoadTime
+		if isShortOfTime || !j.load(ctx, part, &j.cache.counts.loads) {
+			return
+		}
+	}
 }
 
 // store ends the lease of each task, and hands the results to their waiters. Redis accepts or refuses each value separately.
@@ -362,5 +381,5 @@ func (j *job) loadDirectly(ctx context.Context) {
 	if tasks[0].allowStale == 0 {
 		j.unshare(tasks)
 	}
-	j.load(c.withPrimary(ctx, nil), tasks, len(tasks), &c.counts.direct)
+	j.load(c.withPrimary(ctx, nil), tasks, &c.counts.direct)
 }

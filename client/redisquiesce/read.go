@@ -28,9 +28,6 @@ const (
 	// sharedRoundsMax is how often a caller may wait for a result that turns out not to serve it, before it loads alone.
 	sharedRoundsMax = 3
 
-	// A caller that can have another instance's result stops waiting for its own loader when a twentieth of its time is left.
-	reservePart = 20
-
 	// Keys that are loaded one by one are leased and stored in batches. A batch is short, because other readers wait for all of it,
 	// but long enough to be worth its round trips.
 	batchTime           = 50 * time.Millisecond
@@ -207,6 +204,7 @@ func (r *reader) load(ctx context.Context, misses []*lookup) error {
 
 // loadInBatches stops at the first error. The batches before it stay cached, so a caller that is short of time still makes progress.
 func (r *reader) loadInBatches(ctx context.Context, misses []*lookup) (err error) {
+	var unstored []*lookup
 	for len(misses) > 0 && err == nil {
 		if ctx.Err() != nil && !r.bypass {
 			err = context.Cause(ctx)
@@ -220,16 +218,24 @@ func (r *reader) loadInBatches(ctx context.Context, misses []*lookup) (err error
 		// A job with the cache's own loader can go on without its caller, so nobody has to load its keys again.
 		err = r.await(ctx, misses[:size])
 		if err == nil || r.loadBatch == nil {
+			unstored = append(unstored, slices.DeleteFunc(slices.Clone(misses[:size]), func(l *lookup) bool { return !l.needsAnotherLoad() })...)
 			misses = misses[size:]
 		}
 	}
 
 	// Without this, a refresh or a batch loader that is slower than its callers would never store anything.
-	isCutShort := len(misses) > 0 && ctx.Err() != nil && !r.inTransaction
-	if isCutShort && (misses[0].needsRefresh() || r.loadBatch != nil) {
-		r.cache.loadInBackground(ctx, misses)
+	if ctx.Err() != nil {
+		unstored = append(unstored, misses...)
+	}
+	if len(unstored) > 0 && !r.inTransaction && (unstored[0].needsRefresh() || r.loadBatch != nil) {
+		r.cache.loadInBackground(ctx, unstored)
 	}
 	return err
+}
+
+// needsAnotherLoad reports whether the caller has got a value that a load with more time could have stored.
+func (l *lookup) needsAnotherLoad() bool {
+	return l.served != nil && !l.served.outage && (l.served.canceled || l.served.fittingKeys > 0)
 }
 
 func (r *reader) batchSize(first *lookup) int {
@@ -278,10 +284,9 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 		overtaken = t.job.overtaken.Done()
 	}
 
-	// The owner needs a moment to use the result of a rival.
 	var nearlyOutOfTime <-chan time.Time
-	if deadline, limited := ctx.Deadline(); limited && isOwner && l.mayOutliveCaller() {
-		nearlyOutOfTime = time.After(time.Until(deadline) - r.redisTime*redisPart/reservePart)
+	if isOwner && l.mayOutliveCaller() {
+		nearlyOutOfTime = l.nearlyOutOfTime(ctx)
 	}
 
 	// Two loaders of a cycle may have joined each other's jobs. A load of its own lets one of them notice that.
@@ -321,6 +326,10 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 		r.lateHits++
 	}
 	l.served = &e
+	if e.canceled && l.needsRefresh() { // the stale value is better
+		e.outage = true
+		return context.DeadlineExceeded
+	}
 	r.hasVerdict = r.hasVerdict || (t.result.err != nil && !e.outage)
 	return t.result.err
 }

@@ -13,6 +13,9 @@ import (
 // A running loader is not canceled, because it may use its owner's connection, and canceling a query closes that. Nor can the owner use
 // the connection meanwhile. So the owner waits until its loader returns or its time runs out.
 
+// reservePart is the part of its time that an owner keeps for using the rival's results.
+const reservePart = 20 // time / reservePart
+
 // startRival returns a function that ends the rival and waits for it.
 func (j *job) startRival(ctx context.Context, tasks []*task) (stop func()) {
 	if slices.ContainsFunc(tasks, func(t *task) bool { return !t.hasWaited }) {
@@ -75,6 +78,25 @@ func (j *job) overtake() {
 	if j.tasks[0].asked.mayOutliveCaller() { // an owner that leaves with a value must not find its connection closed
 		j.keptUntil = time.Now().Add(j.cache.o.load)
 	}
+}
+
+// nearlyOutOfTime returns a channel that signals when only the reserve of a caller is left. A loader also has the deadlines of its callers.
+func (l *lookup) nearlyOutOfTime(ctx context.Context) <-chan time.Time {
+	deadline, limited := ctx.Deadline()
+	if !limited {
+		return nil
+	}
+
+	for outer := l.caller; outer != nil; outer = outer.parent {
+		if j := outer.requests[0].job; j != nil {
+			j.cache.mu.Lock()
+			if j.callers > 0 && !j.deadline.IsZero() && j.deadline.Before(deadline) {
+				deadline = j.deadline
+			}
+			j.cache.mu.Unlock()
+		}
+	}
+	return time.After(time.Until(deadline) - deadline.Sub(l.calledAt)/reservePart)
 }
 
 // awaitEitherResult is for an owner whose time is nearly up. It returns as soon as the job or its rival can serve that owner.

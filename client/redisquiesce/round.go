@@ -215,7 +215,7 @@ func (c *Cache) send(values context.Context, l *lane, r *round, key string, gath
 
 	took := time.Since(sentAt)
 	if r.isForLarge { // its time says nothing about the reads of small values
-		took = time.Duration(c.lastTook.Load())
+		took = 0
 	}
 	if inTime := trip.end(keysOfPlaces(r.places), answers, took); inTime {
 		l.end(r, answers)

@@ -37,7 +37,7 @@ type scope struct {
 	observe     statement.Observer
 	waitsBefore int64 // for connections
 	ended       atomic.Bool
-	canceled    bool // its context has ended, and the loader may have noticed
+	canceled    atomic.Bool // its context, or that of an inner load, has ended, and the loader may have noticed
 
 	mu           sync.Mutex
 	lineage      lineage
@@ -93,7 +93,7 @@ func (c *Cache) loadAll(ctx context.Context, requests []request, load batchLoade
 		e.validAt = began
 		e.loadedMs = loadedMs
 		e.private = private
-		e.canceled = s.canceled
+		e.canceled = s.canceled.Load()
 		e.slot = requests[i].slot
 		e.tokenVersions = requests[i].tokenVersions
 		if requests[i].prefix != "" {
@@ -152,7 +152,18 @@ func (s *scope) call(ctx context.Context, load batchLoader) (entries []entry, er
 
 	watched := &watchedContext{Context: ctx}
 	entries, err = load(watched, s.requests)
-	s.canceled = ctx.Err() != nil && watched.isHeeded.Load()
+
+	// A socket with the same deadline may time out before the context does.
+	deadline, _ := ctx.Deadline()
+	if hasEnded := ctx.Err() != nil || !time.Now().Before(deadline); hasEnded && watched.isHeeded.Load() {
+		s.canceled.Store(true)
+	}
+	if s.canceled.Load() && err == nil {
+		s.cache.warnOfCanceled.Do(func() {
+			s.cache.o.log.Warn("a value is not cached, because its loader has returned it after its context had ended; "+
+				"return the context's error, or give the loader and its callers more time", "key", s.requests[0].key)
+		})
+	}
 	return entries, err
 }
 
@@ -231,12 +242,12 @@ func (s *scope) finish(req *request, e *entry) {
 		e.ttl = min(e.ttl, sideFor)
 	}
 
-	needsFillID := len(e.value) > smallBytesMax && !t.allowsStale
+	parts := contents{id: []byte(t.id), lineage: s.lineage.encode(), row: e.value[headerBytes:]}
+	needsFillID := identityBytes+len(parts.lineage)+len(parts.row) > smallBytesMax && !t.allowsStale
 	if !s.readsCaches && !t.allowsStale && !needsFillID {
 		copy(e.value, newHeader(req.prefix, e.loadedMs, t.id[0]))
 		return
 	}
-	parts := contents{id: []byte(t.id), lineage: s.lineage.encode(), row: e.value[headerBytes:]}
 	if needsFillID {
 		parts.id = newFillID(t.id[0])
 	}
@@ -313,6 +324,9 @@ func (s *scope) inherit(c *Cache, req *request, e entry, err error) {
 	defer s.mu.Unlock()
 	s.readsCaches = true
 	s.innerOutage = s.innerOutage || e.outage
+	if e.canceled {
+		s.canceled.Store(true)
+	}
 
 	stored, ttl := c.stored(e)
 	isStorable := ttl > 0 && !e.private

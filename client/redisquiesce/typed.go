@@ -352,7 +352,7 @@ func (t *Typed[K, V]) encode(key K, value V, found bool) (entry, error) {
 		t.warnOnce("a value cannot be encoded, and is not cached", "", "error", err)
 		return entry{}, errNotEncoded
 	}
-	if column := t.keys.Misspelled(key, value); column != "" {
+	if column := t.keys.Misspelled(key, value, len(t.dependencies) == 0); column != "" {
 		t.warnOnce("a value is not cached, because its row spells the key otherwise than the caller, or the load has not read the column, "+
 			"or has left a key of 0 out of its query", column, "column", column)
 		return e, nil

@@ -29,7 +29,7 @@ type part struct {
 	column, spelling string
 	after            string
 	inKey            field
-	inValue          *field // nil if the value lacks the column, or only bytes stand for it
+	inValue          *field // nil if the value lacks the column
 }
 
 // tokens matches a doubled brace, which stands for one, a column in braces, or a single brace, which is a mistake.
@@ -126,12 +126,7 @@ func (t *Template[K, V]) bindKey(key reflect.Type) error {
 }
 
 func (p *part) bindValue(value reflect.Type) {
-	f := fieldOf(value, p.column)
-	if f == nil || f.class == classNone {
-		return
-	}
-	areIntegers := p.inKey.class == classInteger && f.class == classInteger
-	if areIntegers || p.inKey.class == classText || f.class == classText {
+	if f := fieldOf(value, p.column); f != nil && f.class != classNone {
 		p.inValue = f
 	}
 }
@@ -166,8 +161,9 @@ func (p part) mayBeEscaped(text string) bool {
 	return strings.Index(text+p.after, p.after) != len(text) || strings.Contains(text, "%")
 }
 
-// Misspelled returns the first column that a loaded value spells otherwise than its key, or "".
-func (t *Template[K, V]) Misspelled(key K, value V) string {
+// Misspelled returns the first column that a loaded value spells otherwise than its key, or "". isRow is false if the key may have
+// parts that no table has, such as the number of a page.
+func (t *Template[K, V]) Misspelled(key K, value V, isRow bool) string {
 	for _, p := range t.parts {
 		if p.inValue == nil {
 			continue
@@ -175,18 +171,22 @@ func (t *Template[K, V]) Misspelled(key K, value V) string {
 		asked, _ := p.inKey.spell(reflect.ValueOf(key), p.spelling)
 		stored, ok := p.inValue.spell(reflect.ValueOf(value), p.spelling)
 
-		// An integer has one spelling, so another number is usually the id of a related row, or a column that the loader has not read.
-		// But GORM leaves a zero out of a condition, and then returns any row.
-		areIntegers := p.inKey.class == classInteger && p.inValue.class == classInteger
-		if areIntegers && (asked != "0" || !ok) {
-			continue
+		isWrong := !ok || stored != asked
+
+		// Integers and UUIDs have one spelling, so another value is usually the id of a related row, or a column that the loader has
+		// not read. But GORM leaves a zero out of a condition, and then returns any row.
+		if p.inKey.class != classText && p.inValue.class != classText {
+			isColumn := isRow || strings.HasSuffix(strings.ToLower(p.column), "id")
+			isWrong = isColumn && isZero(asked) && !isZero(stored)
 		}
-		if !ok || stored != asked {
+		if isWrong {
 			return p.column
 		}
 	}
 	return ""
 }
+
+func isZero(spelled string) bool { return strings.Trim(spelled, "0-") == "" }
 
 var canonicalInteger = regexp.MustCompile(`^(0|-?[1-9][0-9]*)$`)
 

@@ -3,6 +3,7 @@ package redisquiesce_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -58,5 +59,42 @@ func TestLoad_IsStoredAfterItsCancellationOnlyIfItCannotHaveNoticed(t *testing.T
 				}
 			})
 		}
+	}
+}
+
+// overlooking is a loader that returns 0 when its query is canceled.
+func overlooking(ctx context.Context, _ int) (int64, error) {
+	<-ctx.Done()
+	return 0, nil
+}
+
+func TestLoad_ThatHasReadTheResultOfACanceledLoadIsNotStored(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	inner := newCounters(t, s.process(redisquiesce.LoadFor(shortBound)), s.prefix+"{id}", overlooking)
+	s.fetch(s.process(), s.prefix+"outer", func(ctx context.Context) ([]byte, error) {
+		n, err := inner.Get(ctx, 1)
+		return fmt.Append(nil, n), err
+	})
+	if s.do("EXISTS", s.prefix+"outer") != int64(0) {
+		t.Error("the outer value is stored")
+	}
+}
+
+func TestRefresh_ThatIsCanceledGivesWayToTheStaleValue(t *testing.T) {
+	t.Parallel()
+	b := newBounded(t).publish("n:{id}")
+	numbers := b.numbers()
+	b.row.Store(7)
+	wantCounter(t, numbers, 7, "at first")
+	b.cluster.LoseLeader()
+	b.change(8)
+
+	got, err := numbers.GetMany(t.Context(), []int{1}, func(ctx context.Context, _ []int) (map[int]int64, error) {
+		n, err := overlooking(ctx, 1)
+		return map[int]int64{1: n}, err
+	})
+	if got[1] != 7 || err != nil {
+		t.Errorf("got %v, want the stale value 7: %v", got, err)
 	}
 }

@@ -181,7 +181,7 @@ func TestInMemory_ReadsHeadersAgainWhenRedisAcceptsGetRangeAgain(t *testing.T) {
 	harness.Until(t, "a hit that fetches only the header", func() bool {
 		before := bytesSentBy(t, b.server)
 		p.wantCurrent(0, "after the refusals")
-		return bytesSentBy(t, b.server)-before < pageBytes
+		return bytesSentBy(t, b.server)-before < pageBytes && b.said("accepts GETRANGE again") > 0
 	})
 
 	if refusals, recoveries := b.said("refuses GETRANGE"), b.said("accepts GETRANGE again"); refusals != 1 || recoveries != 1 {

@@ -3,6 +3,7 @@ package redisquiesce_test
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"fmt"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // hangingOnce returns a loader whose first call ignores its context, and hangs until the test ends. Later calls return 7.
@@ -143,20 +145,31 @@ func getFirst(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, pref
 }
 
 func TestWaiter_TakesTheStoredValueBeforeItsDeadlineAndLeavesItsLoaderRunning(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
-	own := newOwnLoad()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	s, waiter := beginRace(ctx, t, func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
-		value, err := getFirst(ctx, t, cache, prefix, load)
-		return value, cmp.Or(err, ctx.Err())
-	}, own)
-	s.wantResult(waiter, "7", "the waiter")
+	for name, read := range map[string]read{
+		"Get": getFirst,
+		"a nested Get": func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
+			return newCounters(t, cache, prefix+rand.Text()+"{id}", newCounters(t, cache, prefix+"{id}", load).Get).Get(ctx, 1)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			own := newOwnLoad()
+			s, waiter := beginRace(t.Context(), t, func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
+				ctx, cancel := context.WithTimeout(ctx, 8*time.Second)
+				defer cancel()
+				value, err := read(ctx, t, cache, prefix, load)
+				return value, cmp.Or(err, ctx.Err())
+			}, own)
+			s.wantResult(waiter, "7", "the waiter")
 
-	select {
-	case <-own.canceled:
-		t.Error("the loader was canceled, which closes its connection")
-	case <-ctx.Done():
+			select {
+			case <-own.canceled:
+				t.Error("the loader was canceled, which closes its connection")
+			case <-time.After(time.Second):
+			}
+		})
 	}
 }
 

@@ -129,6 +129,29 @@ func TestTyped_CachesNoOtherRowUnderTheKeyZero(t *testing.T) {
 	}
 }
 
+func TestTyped_CachesTheFirstPageButNoRowUnderTheNilUUID(t *testing.T) {
+	t.Parallel()
+	type item struct {
+		ID     [16]byte
+		Cursor int
+	}
+	s := newStore(t)
+	next := item{ID: [16]byte{1}, Cursor: 20}
+	items, _ := typed(s, "item:{id}", func([16]byte) (item, error) { return next, nil })
+	feed, err := redisquiesce.NewTyped(s.process(), s.prefix+"feed:{cursor}", time.Hour, func(context.Context, int) (item, error) { return next, nil },
+		redisquiesce.DependsOn(s.prefix+"any:items"))
+	must(t, err)
+
+	_, err = items.Get(t.Context(), [16]byte{})
+	must(t, err)
+	_, err = feed.Get(t.Context(), 0)
+	must(t, err)
+	itemKey, _ := items.Key([16]byte{})
+	if hasItem, hasPage := s.do("EXISTS", itemKey), s.do("EXISTS", s.prefix+"feed:0"); hasItem != int64(0) || hasPage != int64(1) {
+		t.Errorf("Redis has %v items and %v pages, want only the page", hasItem, hasPage)
+	}
+}
+
 func TestTyped_CachesAValueWithoutAKey(t *testing.T) {
 	t.Parallel()
 	settings, loads := typed(newStore(t), "settings", func(struct{}) (string, error) { return "dark", nil })
