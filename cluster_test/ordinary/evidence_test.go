@@ -103,10 +103,13 @@ func TestMigration_ThatRespellsAKeyWaitsForAPerson(t *testing.T) {
 		harness.Until(t, "the invalidation by the id", func() bool { return w.redis.Do("EXISTS", name+":1") == int64(0) })
 	}
 
-	w.operator.Run(t, "quiesce diff -f caches.yaml || true").Want(t, 0, "you confirm that your application uses the new form")
+	w.operator.Run(t, "quiesce diff -f caches.yaml || true").Want(t, 0, "--confirm-key-form")
 	w.declare(strings.Join(answers, "\n  "))
 	for i, c := range cases {
 		name, key := fmt.Sprint("t", i), fmt.Sprintf("by%d:%s", i, c.key)
+		if isUnchanged := c.template == "{k}"; isUnchanged {
+			w.quiesce("cache add " + name + " --confirm-key-form")
+		}
 		w.awaitCurrent(name)
 		w.store(key)
 		w.exec("UPDATE %s SET n = n + 1", name)
@@ -126,11 +129,11 @@ func TestMigration_ThatRespellsAKeyIsConfirmedAsTheStatusAdvises(t *testing.T) {
 	w.awaitCurrent("pages")
 
 	w.exec("ALTER TABLE pages MODIFY slug VARBINARY(60)")
-	const advice, warning = "quiesce cache add pages", "you confirm that your application uses the new form"
+	const advice, warning = "quiesce cache add pages --confirm-key-form", "you confirm that your application uses the new form"
 	if status := w.awaitReason("pages", api.CacheTableChanged); !strings.Contains(status.Why, "run "+advice+".") {
 		t.Fatalf("got the status %q, want one that advises %s", status.Why, advice)
 	}
-	w.operator.Run(t, "quiesce cache adopt pages --key 'page_by_id:{id}' --dry-run").Want(t, 0, warning)
+	w.operator.Run(t, "quiesce cache adopt pages --key 'page_by_id:{id}' --dry-run").Want(t, 0, advice)
 	w.operator.Run(t, advice).Want(t, 0, warning)
 	w.awaitCurrent("pages")
 }

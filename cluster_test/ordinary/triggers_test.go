@@ -49,6 +49,7 @@ func TestTriggers_ThatMisreadAMigratedKeyColumnLeaveNoStaleKey(t *testing.T) {
 				w.awaitReason("pages", api.CacheTableChanged)
 			}
 			w.declare(pagesWithTriggers)
+			w.quiesce("cache add pages --confirm-key-form")
 			w.awaitCurrent("pages")
 			w.expectGone(c.key)
 		})
