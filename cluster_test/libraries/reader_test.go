@@ -118,13 +118,14 @@ func BenchmarkReaderHotValue(b *testing.B) {
 	})
 }
 
-// BenchmarkReaderGetMany reads the same unchanged keys from a Redis that is 20 ms away. All sizes ask for 60,000 values a second.
+// BenchmarkReaderGetMany reads the same unchanged keys from a Redis that is 20 ms away. It makes 600 calls a second, or as many as ask for
+// 150,000 values, which two processors can still decode.
 func BenchmarkReaderGetMany(b *testing.B) {
 	for _, keys := range []int{100, 101, 300, 1_000} {
 		eachSDK(b, strconv.Itoa(keys), func(b *testing.B, sdk string) readerCounts {
 			server := newWatermarkedRedis(b)
 			distant := harness.Distant(b, server.Addr, 20*time.Millisecond)
-			reader := startReader(b, sdk, distant, fmt.Sprint("-many -for 3s -keys ", keys, " -rate ", 60_000/keys, withMemory))
+			reader := startReader(b, sdk, distant, fmt.Sprint("-many -for 3s -keys ", keys, " -rate ", min(600, 150_000/keys), withMemory))
 			counts, sent := countTraffic(b, server, reader, func() {})
 			b.ReportMetric(sent/float64(keys)/1000, "kB/key")
 			return counts
