@@ -21,6 +21,8 @@ type gauge struct {
 	log    Log
 	checks coalesce.Group[string] // by the names of the servers
 
+	isSaturated func(ctx context.Context, target string) bool // may be nil
+
 	mu        sync.Mutex
 	latencies map[string][]latencyReading // by target; the oldest is the lowest
 }
@@ -56,7 +58,7 @@ func (g *gauge) askServers(ctx context.Context, source Source, target Target, ta
 	}
 	limit := g.config.TargetLatencyMax
 	if g.config.AboveUsualLatency {
-		limit += g.usualLatency(targetName, latency).Round(time.Millisecond)
+		limit += g.usualLatency(ctx, targetName, latency).Round(time.Millisecond)
 	}
 	if latency > limit {
 		return fmt.Sprintf("target_latency %v > %v", latency.Round(100*time.Microsecond), limit)
@@ -65,20 +67,34 @@ func (g *gauge) askServers(ctx context.Context, source Source, target Target, ta
 }
 
 // usualLatency takes a reading, and returns the lowest recent one, which is the part of the latency that is due to distance.
-func (g *gauge) usualLatency(target string, latency time.Duration) time.Duration {
+func (g *gauge) usualLatency(ctx context.Context, target string, latency time.Duration) time.Duration {
 	now := latencyReading{latency: latency, at: time.Now()}
 	g.log.View(func(s *fsm.State) {
 		record, _ := s.Server(fsm.ServerTarget, target)
 		now.server = record.Identity
 	})
 
+	// With nothing to compare it to, a slow reading may mean distance or load, and a new leader often begins under load.
+	isAmbiguous := latency > g.config.TargetLatencyMax && !g.hasRecentReading(target, now)
+	if isAmbiguous && g.isSaturated != nil && g.isSaturated(ctx, target) {
+		return 0
+	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
-
-	// After a failover the server may be in another zone, and its repair must not wait until the former readings have expired.
-	lower := slices.DeleteFunc(g.latencies[target], func(former latencyReading) bool {
-		return former.latency >= latency || former.server != now.server || now.at.Sub(former.at) > usualLatencyFor
-	})
+	lower := slices.DeleteFunc(g.latencies[target], func(former latencyReading) bool { return former.latency >= latency || now.outdates(former) })
 	g.latencies[target] = append(lower, now)
 	return g.latencies[target][0].latency
+}
+
+func (g *gauge) hasRecentReading(target string, now latencyReading) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(g.latencies[target], func(former latencyReading) bool { return !now.outdates(former) })
+}
+
+// outdates reports whether a former reading no longer counts. After a failover the server may be in another zone, and its repair must
+// not wait until the former readings have expired.
+func (r latencyReading) outdates(former latencyReading) bool {
+	return former.server != r.server || r.at.Sub(former.at) > usualLatencyFor
 }

@@ -44,6 +44,8 @@ type Parts struct {
 
 	// By the same names: the targets to which no keys are added while they are nearly full.
 	Measured map[string]rediscache.Measurable
+	// IsSaturated reports whether a target works nearly all the time, so that its latency is not taken for distance. It may be nil.
+	IsSaturated func(ctx context.Context, target string) bool
 	// OfOthers returns those of a mapping's keys without a row that belong to another cache. It may be nil.
 	OfOthers func(ctx context.Context, mapping string, keys []string) (map[string]bool, error)
 	// AdoptedByOthers returns those of a mapping's keys that have a row in another adopted cache. It may be nil.
@@ -107,7 +109,7 @@ func New(config Config, parts Parts) (*Task, error) {
 		parts.Clock = time.Now
 	}
 	return &Task{config: config, Parts: withLegacyFeatures(parts), shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
-		gauge:    &gauge{config: config, log: parts.Log, latencies: map[string][]latencyReading{}},
+		gauge:    &gauge{config: config, log: parts.Log, isSaturated: parts.IsSaturated, latencies: map[string][]latencyReading{}},
 		relapses: map[uint64]*compare.Relapses{}, compared: map[uint64]*comparedRows{},
 		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
 }

@@ -49,6 +49,29 @@ func TestTask_ConfirmationsOverlapWhileReadsStayLimited(t *testing.T) {
 	})
 }
 
+func TestGauge_NewLeaderDoesNotTakeLoadForDistance(t *testing.T) {
+	t.Parallel()
+	saturated := true
+	g := &gauge{config: Default(), log: newTestLog(), latencies: map[string][]latencyReading{},
+		isSaturated: func(context.Context, string) bool { return saturated }}
+	g.config.AboveUsualLatency = true
+	expect := func(want string) {
+		t.Helper()
+		source := &hookedSource{threads: func() int { return 1 }}
+		target := &hookedTarget{latency: func() time.Duration { return 60 * time.Millisecond }}
+		if got := g.overload(t.Context(), fsm.Mapping{Target: "cache"}, source, target); got != want {
+			t.Errorf("with saturated=%v, got %q, want %q", saturated, got, want)
+		}
+	}
+
+	expect("target_latency 60ms > 20ms")
+	expect("target_latency 60ms > 20ms")
+	saturated = false
+	expect("")
+	saturated = true // a backfill may keep a distant server busy, as long as that responds as usual
+	expect("")
+}
+
 func TestGauge_DistanceIsNotLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &gauge{config: Default(), log: newTestLog(), latencies: map[string][]latencyReading{}}

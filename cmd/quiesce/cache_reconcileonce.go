@@ -377,6 +377,7 @@ func (c *cli) runOnce(parent context.Context, p *onceServers, options fsm.Reconc
 	config.AboveUsualLatency = true
 	task, err := reconcile.New(config, reconcile.Parts{Log: log, Sources: map[string]reconcile.Source{p.spec.Source: p.source},
 		Targets: map[string]reconcile.Target{p.spec.Target: p.target}, Sweepers: map[string]reconcile.Sweeper{p.spec.Target: p.target},
+		IsSaturated:  func(ctx context.Context, _ string) bool { return p.target.IsSaturated(ctx) },
 		Acknowledged: staleness.NoDeliveries{}, Forms: p.forms, Exact: p.forms == nil, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return reconciliationReport{}, err

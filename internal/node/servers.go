@@ -150,6 +150,7 @@ func (p *servers) forReconcile(parts reconcile.Parts) reconcile.Parts {
 	parts.Splitters = each(p.sources, func(s *mysql.Source) mysql.Splitter { return s })
 	parts.Targets = each(p.targets, func(t *rediscache.Target) reconcile.Target { return t })
 	parts.Measured = each(p.targets, func(t *rediscache.Target) rediscache.Measurable { return t })
+	parts.IsSaturated = func(ctx context.Context, target string) bool { return p.targets[target].IsSaturated(ctx) }
 	parts.Sweepers = each(p.targets, func(t *rediscache.Target) reconcile.Sweeper { return t })
 	return parts
 }

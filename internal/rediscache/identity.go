@@ -166,7 +166,8 @@ func (p selfPortrait) err() error {
 	return err
 }
 
-func (p selfPortrait) server(addr string) Server {
+// fields returns the values of INFO by their names.
+func (p selfPortrait) fields() map[string]string {
 	fields := make(map[string]string)
 	for _, reply := range p.info {
 		for line := range strings.Lines(reply.Val()) {
@@ -175,6 +176,11 @@ func (p selfPortrait) server(addr string) Server {
 			}
 		}
 	}
+	return fields
+}
+
+func (p selfPortrait) server(addr string) Server {
+	fields := p.fields()
 	// 0 is the safe value for every number that a server does not report.
 	number := func(name string) int64 { n, _ := strconv.ParseInt(fields[name], 10, 64); return n }
 	s := Server{

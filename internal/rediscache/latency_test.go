@@ -1,10 +1,15 @@
 package rediscache
 
 import (
+	"context"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
@@ -25,4 +30,38 @@ func TestLatency_IsTheTimeOfARoundTripOrAnError(t *testing.T) {
 		t.Errorf("a server that is gone: %v", err)
 	}
 	server.Start()
+}
+
+func TestIsSaturated_TellsLoadFromDistance(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	target, err := Open(Config{Name: "cache", Addr: harness.Distant(t, server.Addr, 50*time.Millisecond)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer target.Close()
+	if target.IsSaturated(t.Context()) {
+		t.Error("an idle server counts as saturated")
+	}
+
+	const workFor60ms = `local function now() local t = redis.call('TIME') return t[1] * 1e6 + t[2] end
+local ends = now() + 60000
+while now() < ends do end
+return 1`
+	hog := redis.NewClient(&redis.Options{Addr: server.Addr, ReadTimeout: time.Minute})
+	defer hog.Close()
+	ctx, stop := context.WithCancel(t.Context())
+	var load sync.WaitGroup
+	load.Go(func() {
+		for ctx.Err() == nil {
+			hog.Eval(ctx, workFor60ms, nil)
+		}
+	})
+	harness.Until(t, "the busy server counts as saturated", func() bool { return target.IsSaturated(t.Context()) })
+
+	stop()
+	load.Wait()
+	if target.IsSaturated(t.Context()) {
+		t.Error("the server still counts as saturated after its load has ended")
+	}
 }
