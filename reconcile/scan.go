@@ -46,14 +46,15 @@ func (p *reconciliation) sampled() bool { return p.part.SamplePPM%mysql.SampleWh
 func (p *reconciliation) scan(ctx context.Context, after []string, out chan<- chunk) error {
 	size := newSizer(p.config)
 	p.fit(size)
-	for {
+	for isFirst := true; ; isFirst = false {
 		if err := p.admit(ctx); err != nil {
 			return err
 		}
 		var read mysql.Chunk
 		var began time.Time
+		var asked int
 		err := p.retry(ctx, laneScan, func() error {
-			began = time.Now()
+			began, asked = time.Now(), size.rows
 			var err error
 			read, err = p.source.ReadPart(ctx, p.mapping, p.part, after, size.rows)
 			switch {
@@ -87,6 +88,12 @@ func (p *reconciliation) scan(ctx context.Context, after []string, out chan<- ch
 			return nil
 		}
 		after = read.Cursor
+
+		// The second read of a small table only finds its end, and hundreds of them would queue for the turn.
+		isSmall := isFirst && !p.sampled() && len(read.Rows) < asked && mapping.BytesOf(read.Rows) < smallTableBytes
+		if isSmall {
+			continue
+		}
 		if err := p.awaitTurn(ctx); err != nil {
 			return err
 		}

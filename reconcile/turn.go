@@ -21,6 +21,9 @@ import (
 // turnPoll is how often a waiting reconciliation checks whether it has the turn.
 const turnPoll = 50 * time.Millisecond
 
+// smallTableBytes is far below the size at which a source cuts a read short.
+const smallTableBytes = 1 << 20
+
 // hasTurn reports whether a reconciliation may go on with a long scan. An older one does not count while it is stalled.
 func (t *Task) hasTurn(id uint64) bool {
 	t.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
@@ -95,7 +96,7 @@ func (j *judge) lossOf(seen observation) (out loss) {
 	case gone && (replaced || out.why != ""):
 		return loss{why: why + ", and has lost its data"}
 	case gone:
-		return loss{why: "Redis was flushed, or has evicted keys", emptied: true}
+		return loss{why: health.CodeFlushed, emptied: true}
 	case j.restartedUnseen(seen):
 		return loss{why: "a new Redis server may have been restarted after it got its slots"}
 	case restartedEmpty:

@@ -264,6 +264,7 @@ func TestWait_NeedsASpotCheckOfItsOwn(t *testing.T) {
 func TestCauses_StayAsTheyWereStored(t *testing.T) {
 	t.Parallel()
 	for code, stored := range map[string]string{
+		CodeFlushed:           "Redis was flushed, or has evicted keys",
 		codeOutOfMemory:       "Redis has used 90 % of its maxmemory, so the keys of some rows were not added",
 		codeMemoryFreed:       "Redis has room again for the keys that were left out",
 		codeSpotted:           "a spot check has found keys that differ from the table",

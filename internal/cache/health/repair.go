@@ -265,8 +265,10 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 	return options
 }
 
+// fills reports whether absent keys are expected, so that they are written without a confirmation. Keys that exist are still compared.
 func (f *Facts) fills(need fsm.Need) bool {
-	return (need.Fill != 0 || need.OnlyNewShards) && f.Spec.Mode == mapping.WriteThrough
+	hasLostKeys := f.Spec.Fills() && (need.Cause == CodeFlushed || need.FillOptions.RowsOnly)
+	return (need.Fill != 0 || need.OnlyNewShards || hasLostKeys) && f.Spec.Mode == mapping.WriteThrough
 }
 
 func (f *Facts) addsKeys(need fsm.Need) bool { return f.Spec.Fills() || f.fills(need) }

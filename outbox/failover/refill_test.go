@@ -1,0 +1,96 @@
+package failover
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+const (
+	backfill        = "fill=true orphans=false"
+	backfillAndScan = "fill=true orphans=true"
+	fullRepair      = "fill=false orphans=true"
+)
+
+func (w *marked) addUsers() {
+	const spec = `{"mode":"write_through","key":"user:{id}","primary_key":["id"]}`
+	w.Must(w.t, fsm.PutMapping{Name: "users", Source: "main", Target: "cache", Spec: []byte(spec)})
+	w.look()
+}
+
+// wantRepair checks the options of the reconciliation that the leader starts for the cache users.
+func (w *marked) wantRepair(want string) {
+	w.t.Helper()
+	needsOf(w.watch.task).look(w.t.Context())
+	var p fsm.Reconciliation
+	w.View(func(s *fsm.State) { p, _ = s.Unfinished("users") })
+	if got := fmt.Sprintf("fill=%v orphans=%v", p.Fill, p.Orphans); got != want || p.ConfirmMs == 0 {
+		w.t.Errorf("got %s and a confirmation after %d ms, want %s and a confirmation of the keys that exist", got, p.ConfirmMs, want)
+	}
+}
+
+func TestMarker_OnlyACacheWithoutKeysIsNotSearchedForOrphans(t *testing.T) {
+	t.Parallel()
+	type step func(w *marked, server *services.RedisServer)
+	do := func(command ...any) step {
+		return func(w *marked, server *services.RedisServer) { w.do(server.Addr, command...) }
+	}
+	log := func(command fsm.Command) step {
+		return func(w *marked, _ *services.RedisServer) { w.Must(w.t, command) }
+	}
+	look := func(w *marked, _ *services.RedisServer) { w.look() }
+	newLeader := func(w *marked, _ *services.RedisServer) { w.watch = newTargetWatch(w.watch.task, "cache") }
+	restart := func(_ *marked, server *services.RedisServer) {
+		server.Kill()
+		server.Start()
+	}
+	flush := do("FLUSHALL")
+	manySessions := do("EVAL", "for i = 0, ARGV[1] do redis.call('SET', 'session:' .. i, '') end return 1", 0, emptyKeysMax)
+
+	for name, c := range map[string]struct {
+		steps []step
+		want  string
+	}{
+		"a flush":                          {[]step{do("SET", "user:1", "x"), flush}, backfill},
+		"a flush while nobody leads":       {[]step{flush, newLeader}, backfill},
+		"the application has other keys":   {[]step{flush, do("SET", "session:1", "x")}, backfill},
+		"it has too many to list":          {[]step{flush, manySessions}, backfillAndScan},
+		"older data without a marker":      {[]step{flush, do("SET", "user:7", "old")}, backfillAndScan},
+		"an older dump":                    {[]step{flush, do("SET", "user:7", "old"), do("SAVE"), restart}, fullRepair},
+		"older data right after a flush":   {[]step{flush, look, flush, do("SET", "user:7", "old")}, backfillAndScan},
+		"another need before the flush":    {[]step{log(observe.RepairNeeded("users", "a gap")), flush}, fullRepair},
+		"another need after the flush":     {[]step{flush, look, log(observe.RepairNeeded("users", "a gap"))}, fullRepair},
+		"a gap that only a search can end": {[]step{log(observe.GapWithDeletions("users", "a gap")), flush}, backfillAndScan},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := services.OwnRedis(t)
+			w := newMarked(t, rediscache.Config{Addr: server.Addr})
+			w.addUsers()
+			for _, step := range c.steps {
+				step(w, server)
+			}
+			w.look()
+			w.wantRepair(c.want)
+		})
+	}
+}
+
+func TestMarker_ClusterWithOneFlushedPrimaryIsNotEmpty(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	cluster := services.OwnCluster(t)
+	w := newMarked(t, rediscache.Config{Kind: rediscache.Cluster, Addrs: cluster.Addrs})
+	w.addUsers()
+
+	owner := cluster.Owner("user:7")
+	w.do(cluster.Primaries[owner].Addr, "SET", "user:7", "old")
+	w.do(cluster.Primaries[(owner+1)%len(cluster.Primaries)].Addr, "FLUSHALL")
+	w.look()
+	w.wantRepair(backfillAndScan)
+}
