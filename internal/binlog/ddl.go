@@ -183,6 +183,7 @@ func (s *Stream) settle(ctx context.Context) error {
 		return nil
 	}
 
+	s.early = earlyShapes{}
 	known := s.shapes()
 	for name, t := range s.tables {
 		switch {
@@ -220,10 +221,6 @@ func (t *shape) settled() *shape {
 
 // define takes DDL on tables that matter. It describes them anew, and notes the mappings whose values may have changed.
 func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error {
-	if err := s.awaitStatement(ctx); err != nil { // or the description could be that from before the statement
-		return err
-	}
-
 	var changed []tableName
 	for _, t := range s.tables {
 		// Renaming a parent or its columns also changes the foreign keys of its children. With the old names, cascades would be missed.
@@ -232,7 +229,7 @@ func (s *Stream) define(ctx context.Context, e effect, altered []*watched) error
 			changed = append(changed, t.name)
 		}
 	}
-	described, err := s.server.describeWithIndexes(ctx, s.head.settings, changed)
+	described, err := s.describeAltered(ctx, e, changed)
 	if err != nil {
 		return err
 	}

@@ -125,6 +125,7 @@ func (s *Stream) confirm(ctx context.Context) error {
 		return err
 	}
 
+	s.early.forget(s.unconfirmed.tables)
 	for name, now := range present {
 		t := s.tables[name]
 		t.hasNewID = false

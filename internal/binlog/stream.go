@@ -209,6 +209,7 @@ type Stream struct {
 	knownEnd     Offset   // of the log, at the last description
 	visibleTo    Offset   // all earlier commits are visible; only known without GTIDs
 	unconfirmed  unconfirmed
+	early        earlyShapes
 	past         past
 
 	mu       sync.Mutex
