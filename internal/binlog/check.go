@@ -63,7 +63,7 @@ func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
 			out.failed(s.checkTables(ctx, v, server.head, &out, spec))
 		}
 	}
-	s.checkPassed.Store(!slices.ContainsFunc(out, func(f mysql.Finding) bool { return f.Level == mysql.LevelError }))
+	s.checkFailed.Store(slices.ContainsFunc(out, func(f mysql.Finding) bool { return f.Level == mysql.LevelError }))
 	return out
 }
 
@@ -77,10 +77,10 @@ type serverCheck struct {
 func (s *Server) checkServer(ctx context.Context) serverCheck {
 	// Open sessions do not notice a change of rights. Those that are in use are replaced only after a check that has failed,
 	// because every statement then needs a new connection for a moment, and a file has hundreds of caches to check.
-	if s.checkPassed.Load() {
-		s.account.CloseIdle()
-	} else {
+	if s.checkFailed.Load() {
 		s.account.Reconnect()
+	} else {
+		s.account.CloseIdle()
 	}
 	s.rds.Store(nil) // a remedy counts at once
 

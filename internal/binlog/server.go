@@ -48,7 +48,7 @@ type Server struct {
 
 	rds         atomic.Pointer[rdsReading] // nil: not read yet
 	shown       atomic.Pointer[settings]   // as the server has last listed them
-	checkPassed atomic.Bool                // the last Check found no error
+	checkFailed atomic.Bool                // the last Check found an error
 	checks      coalesce.Group[serverCheck]
 
 	shownAt        atomic.Pointer[time.Time] // when the server has last listed its settings

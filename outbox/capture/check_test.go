@@ -141,3 +141,16 @@ func TestCheck_EveryUnknownUserIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestCheck_FirstOneKeepsItsConnections(t *testing.T) {
+	t.Parallel()
+	w, _ := ownWorld(t, itemsTable)
+	w.exec("SET GLOBAL log_output = 'TABLE'", "TRUNCATE mysql.general_log", "SET GLOBAL general_log = ON")
+	w.server.Check(t.Context(), specOf("items"))
+	w.exec("SET GLOBAL general_log = OFF")
+
+	// One is for the statements, and one for the trial of the stream.
+	if logins := w.ask("SELECT COUNT(*) FROM mysql.general_log WHERE command_type = 'Connect' AND argument LIKE '" + w.user() + "@%'"); logins != "2" {
+		t.Errorf("got %s logins of the binlog account, want 2", logins)
+	}
+}
