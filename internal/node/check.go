@@ -372,6 +372,23 @@ func withAdvice(err error) error {
 	return err
 }
 
+// hasSingleSeed reports whether a Redis Cluster is known only by the address of one of its primaries. Any other address may lead to all
+// of them, as that of a managed service does.
+func hasSingleSeed(ctx context.Context, c rediscache.Config, id rediscache.Identity) bool {
+	if c.Kind != rediscache.Cluster || len(c.Addrs) != 1 || len(id.Servers) == 1 {
+		return false
+	}
+
+	host, port, _ := net.SplitHostPort(c.Addrs[0]) // the node has connected to it
+	resolved, _ := net.DefaultResolver.LookupHost(ctx, host)
+	if len(resolved) != 1 {
+		return false
+	}
+	_, isNamedSo := id.At(c.Addrs[0])
+	_, hasAddress := id.At(net.JoinHostPort(resolved[0], port))
+	return isNamedSo || hasAddress
+}
+
 func checkTarget(ctx context.Context, name string, c config.TargetConfig) (string, error) {
 	redis, err := c.Redis(name)
 	if err != nil {
@@ -399,6 +416,10 @@ func checkTarget(ctx context.Context, name string, c config.TargetConfig) (strin
 	warnings, err := target.CheckRoom(ctx, id)
 	if isFull(target, id) {
 		warnings = append(warnings, redisFull)
+	}
+	if hasSingleSeed(ctx, redis, id) {
+		warnings = append(warnings, "only one server of the Redis Cluster is configured, so a node that starts while it is down "+
+			"cannot reach the others; add another one to addrs")
 	}
 	if len(warnings) > 0 {
 		return "", doubt{errors.New(strings.Join(warnings, "; "))}
