@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -41,6 +42,8 @@ type run struct {
 	allUseEpochs bool      // see watchLevel
 	olderSeenAt  time.Time // when the level was last too low for that
 	strayBefore  time.Time // every stray write had begun by then; zero if that is unknown
+
+	lacksProof atomic.Bool // the last proof of leadership has failed; any goroutine may use it
 
 	mu       sync.Mutex // guards the map, for Stats
 	circuits map[circuitName]*circuit

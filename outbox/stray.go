@@ -33,9 +33,10 @@ func (r *run) watchStrays() (isWaiting bool) {
 	return false
 }
 
-// noteStrays ends the timed epochs if a write of a batch may still arrive. It must be called before the batch's rows are released.
+// noteStrays ends the timed epochs if a write of a batch may still arrive at a Redis Cluster. All of them count as one, because two
+// targets may name the same cluster. It must be called before the batch's rows are released.
 func (r *run) noteStrays(done *report) {
-	if done.applied && done.targetFault != nil && !r.strayBefore.IsZero() {
+	if done.applied && done.isTimed && done.targetFault != nil && !r.strayBefore.IsZero() {
 		r.strayBefore = time.Now()
 	}
 }
@@ -46,10 +47,15 @@ func (d *delivery) mayWrite(ctx context.Context) bool {
 	if !d.isTimed || leads == nil || !d.rule.mapping.NeedsRow() {
 		return true
 	}
-	if leads(ctx) == nil {
+	err := leads(ctx)
+	if err == nil {
+		d.run.lacksProof.Store(false)
 		return true
 	}
 
+	if !runEnded(ctx) && !d.run.lacksProof.Swap(true) {
+		d.run.logger.Warn("cannot prove that this node still leads, so writes to a Redis Cluster wait; retrying", "mapping", d.rule.name, "error", err)
+	}
 	_ = pause.For(ctx, proofRetry) // the batch is over in either case
 	return false
 }
