@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -145,28 +146,42 @@ func (d *stating) referencesTo(parent api.Table, given, name string) (joins []ma
 	case len(joins) == 1, len(joins) > 1 && d.spec.Mode == mapping.Invalidate && name == "":
 		return joins, nil
 	case given != "":
-		on, err := referenceByPrimaryKey(parent, strings.Split(given, ","))
+		on, err := d.referenceByPrimaryKey(parent, strings.Split(given, ","))
 		return []map[string]string{on}, err
 	case len(joins) == 0:
-		return nil, invalid("table %s has no foreign key to %s: name the column that refers to it, as in --parent %s",
-			d.spec.Table, parent.Name, text.Shell(parent.Name+":"+d.likelyReference(parent)))
+		return nil, invalid("table %s has no foreign key to %s: name the column that refers to it, as in %s",
+			d.spec.Table, parent.Name, d.spellParents(parent.Name+":"+d.likelyReference(parent)))
 	}
 
-	var flags []string
+	var parents []string
 	for _, on := range joins {
-		flags = append(flags, "--parent "+text.Shell(parent.Name+":"+strings.Join(slices.Sorted(maps.Keys(on)), ",")))
+		parents = append(parents, parent.Name+":"+strings.Join(slices.Sorted(maps.Keys(on)), ","))
 	}
 	return nil, invalid("table %s has %d foreign keys to %s: name those that you want, as in %s",
-		d.spec.Table, len(joins), parent.Name, strings.Join(flags, " "))
+		d.spec.Table, len(joins), parent.Name, d.spellParents(parents...))
 }
 
-func referenceByPrimaryKey(parent api.Table, columns []string) (map[string]string, error) {
+// spellParents returns some parents as the user would write them: as flags, or as the field of a file.
+func (d *stating) spellParents(parents ...string) string {
+	var flags, items []string
+	for _, parent := range parents {
+		flags = append(flags, "--parent "+text.Shell(parent))
+		items = append(items, strconv.Quote(parent))
+	}
+
+	if d.asked.Spec != nil {
+		return "parents: [" + strings.Join(items, ", ") + "]"
+	}
+	return strings.Join(flags, " ")
+}
+
+func (d *stating) referenceByPrimaryKey(parent api.Table, columns []string) (map[string]string, error) {
 	key := mapping.PrimaryKeyOf(columnsOf(parent))
 	if len(key) == 0 {
-		return nil, invalid("--parent %s: the table has no primary key, so name the columns of both tables under on, in a file", parent.Name)
+		return nil, invalid("%s: the table has no primary key, so name the columns of both tables under on, in a file", d.spellParents(parent.Name))
 	}
 	if len(columns) != len(key) {
-		return nil, invalid("--parent %s: name one column for each of %s, in that order", parent.Name, strings.Join(key, ", "))
+		return nil, invalid("%s: name one column for each of %s, in that order", d.spellParents(parent.Name), strings.Join(key, ", "))
 	}
 	on := map[string]string{}
 	for i, column := range columns {
