@@ -244,7 +244,7 @@ func (c *spotCache) compareSomeKeys(ctx context.Context) (int, error) {
 		return 0, nil
 	}
 
-	scanner := rediscache.Scanner{Target: target, Pattern: patternOf(c.table.mapping.Prefixes())}
+	scanner := rediscache.Scanner{Target: target, Pattern: patternOf(c.table.mapping.Prefixes()), Strides: true}
 	var rows [][]string
 	looked := 0
 	err := scanner.Run(ctx, func(batch rediscache.Scanned) bool {
