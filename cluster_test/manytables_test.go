@@ -82,3 +82,76 @@ func TestManyTables_AreAppliedInOrderAndDescribedTogether(t *testing.T) {
 		t.Errorf("the new leader has asked for columns %d times, want fewer than once for each of the %d tables", got, tables)
 	}
 }
+
+func TestPutCache_InspectsItsTableOnce(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	pair := services.Own(t)
+	services.ExecAll(t, services.Open(t, pair.MySQLDSN), "CREATE TABLE items (id INT PRIMARY KEY)", "INSERT INTO items VALUES (1)")
+	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: pair.MySQLDSN, Binlog: pair.MySQLDSN, Redis: pair.RedisAddr})
+	shell := c.Shell()
+	shell.Write(t, "caches.yaml", "caches:\n  items: {}\n")
+
+	db := services.Open(t, pair.MySQLAdminDSN)
+	services.ExecAll(t, db, "SET GLOBAL log_output = 'TABLE'", "TRUNCATE mysql.general_log", "SET GLOBAL general_log = ON")
+	shell.Run(t, "quiesce apply -f caches.yaml --yes").Want(t, 0)
+	services.Exec(t, db, "SET GLOBAL general_log = OFF")
+
+	// Only an inspection asks for generated columns.
+	inspections := services.Value[int](t, db, "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE '%DEFAULT_GENERATED%'")
+	if inspections != 3 {
+		t.Errorf("got %d inspections, want 3: for the plan, for the PUT and after the backfill", inspections)
+	}
+}
+
+func TestFlush_IsRepairedWhileRowsChangeAndTheLeaderIsKilled(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	const rows = 3_000
+	pair, cache := services.Own(t), services.OwnRedis(t)
+	db := services.Open(t, pair.MySQLDSN)
+	for _, table := range []string{"emptied", "restored"} {
+		services.ExecAll(t, db, "CREATE TABLE "+table+" (id INT AUTO_INCREMENT PRIMARY KEY, v INT)",
+			"INSERT INTO "+table+" (v) VALUES "+strings.Repeat("(0), ", rows-1)+"(0)")
+	}
+	c := harness.Start(t, harness.Options{Nodes: 3, MySQL: pair.MySQLDSN, Binlog: pair.MySQLDSN, Redis: harness.Distant(t, cache.Addr, otherZone)})
+	shell := c.Shell()
+	shell.Write(t, "caches.yaml", "caches:\n  emptied: {}\n  restored: {}\n")
+	shell.Run(t, "quiesce apply -f caches.yaml --yes").Want(t, 0)
+
+	// One cache is empty, and the other one has a stale key and a key without a row.
+	cache.Do("EVAL", `redis.call('FLUSHALL') return redis.call('MSET', 'restored:3000', '{"id":3000,"v":9}', 'restored:9999', '{"id":9999,"v":0}')`, 0)
+	harness.Until(t, "the backfill has begun", func() bool { return cache.Client.Exists(t.Context(), "emptied:1").Val() == 1 })
+	former := c.Leader()
+	for step := 1; step <= 200; step++ {
+		if step == 20 {
+			former.Kill()
+		}
+		for _, table := range []string{"emptied", "restored"} {
+			services.ExecAll(t, db, fmt.Sprintf("UPDATE %s SET v = v + 1 WHERE id = %d", table, step*14),
+				fmt.Sprintf("DELETE FROM %s WHERE id = %d", table, step*14+1))
+		}
+	}
+
+	c.AwaitReady(c.Others(former)...)
+	for _, table := range []string{"emptied", "restored"} {
+		if err := c.WaitCache(table, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		if keys := cache.Client.Keys(t.Context(), table+":*").Val(); len(keys) != rows-200 {
+			t.Errorf("cache %s has %d keys, want %d", table, len(keys), rows-200)
+		}
+		for id := 1; id <= rows; id++ {
+			want := fmt.Sprintf(`{"id":%d,"v":0}`, id)
+			switch isChanged := id >= 14 && id <= 200*14+1; {
+			case isChanged && id%14 == 0:
+				want = fmt.Sprintf(`{"id":%d,"v":1}`, id)
+			case isChanged && id%14 == 1:
+				want = ""
+			}
+			if got := cache.Client.Get(t.Context(), fmt.Sprint(table, ":", id)).Val(); got != want {
+				t.Fatalf("%s:%d has %q, want %q", table, id, got, want)
+			}
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/coalesce"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -147,6 +148,7 @@ func hideRows(plan *api.CachePlan) {
 func (s *Server) putCache() operation[api.CacheRequest, api.MappingVersion] {
 	return operation[api.CacheRequest, api.MappingVersion]{s: s, name: api.OpPutCache,
 		command: func(ctx context.Context, c call[api.CacheRequest]) (fsm.Command, error) {
+			ctx = coalesce.WithMemo(ctx) // the plan and the command inspect the same table
 			c.body.SchemaOnly = false
 			plan, err := s.plan(ctx, c.subject, c.body, access.Operate)
 			if err != nil {

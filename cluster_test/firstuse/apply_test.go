@@ -214,3 +214,40 @@ func TestExport_IsAcceptedAfterAParentsColumnIsRenamed(t *testing.T) {
 	u.want("quiesce export | quiesce apply -f - --yes", 0, "exported with all columns", "The plan was applied")
 	u.want("quiesce cache wait && quiesce export | quiesce diff -f -", 0, "Nothing to change")
 }
+
+func TestApply_NamesEachCacheThatFailsAndCountsTheChanges(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	file := "caches:\n"
+	for _, table := range strings.Fields("a b c d e f g h") {
+		u.exec("CREATE TABLE shop." + table + " (id INT PRIMARY KEY)")
+		file += "  " + table + ": {}\n"
+	}
+	u.Write(t, "shop.yaml", file)
+	u.withNode("")
+
+	apply := u.start("sh -c '(until [ -e confirmed ]; do sleep 0.1; done; echo y) | quiesce apply -f shop.yaml'", "Apply this plan?")
+	u.exec("DROP TABLE shop.b, shop.c")
+	u.Write(t, "confirmed", "")
+	apply.AwaitOutput(t, "changes: 1 made, 2 failed (cache b, cache c), 5 skipped")
+	for _, want := range []string{"add cache b\n    failed ", "add cache c\n    failed "} {
+		if !strings.Contains(apply.Output(), want) {
+			t.Errorf("want %q in:\n%s", want, apply.Output())
+		}
+	}
+}
+
+func TestApply_AdvisesTheFieldOfTheFileForAParent(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.exec("CREATE TABLE shop.notes (id INT PRIMARY KEY, order_id INT, INDEX (order_id))")
+	u.withNode("")
+
+	const advice = `parents: ["orders:order_id"]`
+	u.Write(t, "shop.yaml", "caches:\n  notes: {parents: [orders]}\n")
+	u.want("quiesce diff -f shop.yaml", 64, advice)
+	u.Write(t, "shop.yaml", "caches:\n  notes: {"+advice+"}\n")
+	u.want("quiesce diff -f shop.yaml", 65, "1 to add")
+}

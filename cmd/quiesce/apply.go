@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,7 +123,7 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 
 	p.askForKeyForms()
 	if err := p.carryOut(ctx); err != nil {
-		return advise(err, "the changes before it were made; run the command again to make the rest")
+		return err
 	}
 	return inTurn(ctx, p.noteExclusions, p.awaitFills, p.awaitWays)
 }
@@ -174,29 +175,50 @@ func (p *filePlan) carryOut(ctx context.Context) error {
 		fmt.Fprintf(p.out, "[%d/%d] %s %s %s\n", slices.Index(p.changes, c)+1, len(p.changes), c.Action, c.Kind, c.Name)
 	}
 
-	size := int64(1)
+	sizer := groupSizer{size: 1, timeout: p.timeout}
 	for left := p.changes; len(left) > 0; {
 		began := time.Now()
-		group := nextGroup(left, size)
+		group := nextGroup(left, sizer.size)
 		left = left[len(group):]
-		errs := p.concurrently(group, heading, func(c *change) error { return p.make(ctx, c) })
+		errs := p.concurrently(group, heading, func(c *change) error { return p.makeAndReport(ctx, c) })
 		if group[0].isIndependent() {
-			size = nextSize(size, time.Since(began), p.timeout)
+			sizer.note(time.Since(began))
 		}
 
-		first := slices.IndexFunc(errs, func(err error) bool { return err != nil })
-		if first < 0 {
-			continue
+		if cmp.Or(errs...) != nil {
+			p.reportBegunRemovals(left)
+			return p.failureOf(group, errs, len(left))
 		}
-		for i := first + 1; i < len(group); i++ {
-			if errs[i] == nil {
-				p.step("warning", "cache %s has been added too", group[i].Name)
-			}
-		}
-		p.reportBegunRemovals(left)
-		return fmt.Errorf("%s %s: %w", group[first].Kind, group[first].Name, errs[first])
 	}
 	return nil
+}
+
+// makeAndReport makes a change, and prints its failure under its heading.
+func (p *filePlan) makeAndReport(ctx context.Context, c *change) error {
+	report := p.cli
+	if c.cache != nil {
+		report = c.cache.cli
+	}
+
+	err := p.make(ctx, c)
+	if err != nil {
+		report.step("failed", "%s", withAdvice(err))
+	}
+	return err
+}
+
+// failureOf returns the first error of a group, which decides the exit code, with what was and was not done.
+func (p *filePlan) failureOf(group []*change, errs []error, skipped int) error {
+	var failed []string
+	for i, err := range errs {
+		if err != nil {
+			failed = append(failed, group[i].Kind+" "+group[i].Name)
+		}
+	}
+
+	made := len(p.changes) - len(failed) - skipped
+	return advise(cmp.Or(errs...), "changes: %d made, %d failed (%s), %d skipped; run the command again to make the rest",
+		made, len(failed), strings.Join(failed, ", "), skipped)
 }
 
 func (p *filePlan) make(ctx context.Context, change *change) error {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"sync"
 	"time"
@@ -47,16 +48,25 @@ func nextGroup(changes []*change, atOnce int64) []*change {
 	return changes[:max(count, 1)]
 }
 
-// nextSize returns how many caches are added at once after a group that took some time. The requests of a group wait for each other,
-// so slow servers get fewer of them, and none comes near its timeout.
-func nextSize(size int64, took, timeout time.Duration) int64 {
+// groupSizer chooses how many caches are added at once. The requests of a group wait for each other, so slow servers get fewer of
+// them, and none comes near its timeout.
+type groupSizer struct {
+	size     int64
+	timeout  time.Duration
+	quickest time.Duration // of the groups so far; it is spent on round trips, which overlap
+}
+
+// note takes the time of a group. Only the part beyond the quickest time is due to load, and would double with the size.
+func (s *groupSizer) note(took time.Duration) {
+	s.quickest = min(cmp.Or(s.quickest, took), took)
+	ifDoubled := took + (took - s.quickest)
+
 	switch {
-	case took < timeout*2/5:
-		return min(2*size, cachesAtOnce)
-	case took > timeout*2/3:
-		return max(size/2, 1)
+	case took > s.timeout*2/3:
+		s.size = max(s.size/2, 1)
+	case ifDoubled < s.timeout*4/5:
+		s.size = min(2*s.size, cachesAtOnce)
 	}
-	return size
 }
 
 // concurrently calls work with each change of a group, and returns the errors. It prints what it would print if it took one change after

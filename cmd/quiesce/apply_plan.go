@@ -18,6 +18,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/appfile"
+	"github.com/quiescehq/quiesce/internal/coalesce"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/textfile"
 )
@@ -70,6 +71,8 @@ type filePlan struct {
 	warnings  []string
 	faults    []error
 	dsns      map[string]string // by source
+
+	targetChecks coalesce.Group[*api.MappingSetup] // by target
 }
 
 // inventory has the caches and services of the cluster.
@@ -279,9 +282,10 @@ func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*additio
 	hidesRows := p.hidesRows()
 	request.NoRows = hidesRows && p.cluster.Caller != nil // older nodes know neither field
 
-	a := &addition{cli: p.cli, name: entry.Name, entry: &request, hidesRows: hidesRows, asked: cacheAsked{noSchedule: request.NoSchedule,
+	a := &addition{cli: p.cli, name: entry.Name, entry: &request, hidesRows: hidesRows, targetChecks: &p.targetChecks}
+	a.asked = cacheAsked{noSchedule: request.NoSchedule,
 		force: request.Force, overwrite: request.Overwrite, adopt: request.Adopt, takeOver: request.TakeOver,
-		literalPrefixes: request.LiteralPrefixes}}
+		literalPrefixes: request.LiteralPrefixes}
 	if present, exists := p.mappingNamed(entry.Name); exists {
 		a.old = new(mapping.SpecOf(present.Spec))
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	cacheplan "github.com/quiescehq/quiesce/internal/cache/plan"
+	"github.com/quiescehq/quiesce/internal/coalesce"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -121,7 +122,8 @@ type addition struct {
 	asked cacheAsked
 	entry *api.CacheRequest // of a file; nil for cache add
 
-	hidesRows bool
+	hidesRows    bool
+	targetChecks *coalesce.Group[*api.MappingSetup] // of the file; nil for cache add
 
 	name     string
 	old      *mapping.Spec // nil for a new cache

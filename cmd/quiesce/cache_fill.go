@@ -81,12 +81,12 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var after api.MappingCheck
-	if err := a.post(ctx, mappingPath(a.name)+"/check", nil, &after); err != nil {
+	after, err := a.setupOfTarget(ctx)
+	if err != nil {
 		return err
 	}
-	if after.Setup != nil && after.Setup.Evicted > a.plan.Setup.Evicted {
-		evicted := after.Setup.Evicted - a.plan.Setup.Evicted
+	if after != nil && after.Evicted > a.plan.Setup.Evicted {
+		evicted := after.Evicted - a.plan.Setup.Evicted
 		return a.adviseMemory(fmt.Errorf("the fill wrote %s, but Redis evicted %s meanwhile", text.Count(written, "row"), text.Count(evicted, "key")))
 	}
 
@@ -104,6 +104,23 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		a.step("warning", "%s: %s", end.Cache.Why, end.Cache.Next)
 	}
 	return nil
+}
+
+// setupOfTarget checks a cache of the same target, for its count of evicted keys. It returns nil if this cache fails its check.
+func (a *addition) setupOfTarget(ctx context.Context) (*api.MappingSetup, error) {
+	check := func(ctx context.Context) (*api.MappingSetup, error) {
+		var checked api.MappingCheck
+		err := a.post(ctx, mappingPath(a.name)+"/check", nil, &checked)
+		return checked.Setup, err
+	}
+
+	// A check takes dozens of round trips, so the caches of a file share one. But it may fail for a reason that concerns only its cache.
+	if a.targetChecks != nil {
+		if setup, _ := a.targetChecks.Do(ctx, a.spec.Target, check); setup != nil {
+			return setup, nil
+		}
+	}
+	return check(ctx)
 }
 
 // adviseMemory says what to do about a fill that did not fit. It offers to remove only a new cache, on which no reader depends yet.

@@ -3,6 +3,8 @@
 // A caller only gets the response to a request that was sent after its call began. So that response is as fresh as one of its own, which
 // would not be true with a cache or with singleflight. A caller that is alone sends its request at once. Those that arrive meanwhile
 // form the next batch, and the first of them sends it.
+//
+// [Once] is for the steps of a single request instead, which need no fresher response than an earlier step has got.
 package coalesce
 
 import (

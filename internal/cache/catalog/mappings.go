@@ -21,6 +21,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/cache/claim"
+	"github.com/quiescehq/quiesce/internal/coalesce"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -146,11 +147,7 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 			return nil, err
 		}
 	}
-	inspectTables := m.inspectTable
-	if spec.Sharded {
-		inspectTables = m.inspectShards
-	}
-	found, err := inspectTables(ctx, name, spec)
+	found, err := m.inspectSource(ctx, name, spec)
 	if err != nil {
 		return nil, edgeError(err)
 	}
@@ -171,6 +168,27 @@ func (m Mappings) inspect(ctx context.Context, name string, spec mapping.Spec) (
 	}
 	found.Findings = append(found.Findings, evictionFindings(spec, id.MaxMemoryPolicy, err)...)
 	return found, nil
+}
+
+// inspectSource inspects the tables of a specification once in a request. The caller compares its keys with those of other caches
+// each time, because one may have been added meanwhile.
+func (m Mappings) inspectSource(ctx context.Context, name string, spec mapping.Spec) (*mysql.Inspection, error) {
+	inspectTables := m.inspectTable
+	if spec.Sharded {
+		inspectTables = m.inspectShards
+	}
+	encoded, err := json.Marshal(spec)
+	if err != nil {
+		return nil, fmt.Errorf("specification of mapping %s: %w", name, err)
+	}
+
+	shared, err := coalesce.Once(ctx, name+" "+string(encoded), func() (*mysql.Inspection, error) { return inspectTables(ctx, name, spec) })
+	if err != nil {
+		return nil, err
+	}
+	own := *shared
+	own.Findings = slices.Clone(shared.Findings)
+	return &own, nil
 }
 
 func (m Mappings) inspectTable(ctx context.Context, _ string, spec mapping.Spec) (*mysql.Inspection, error) {
