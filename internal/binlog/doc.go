@@ -28,6 +28,8 @@
 //   - After DDL a stream describes the table anew, and notes where the log ended then. A statement before that place may be
 //     reflected in the description already, and names whole mappings unless it is harmless either way.
 //     (TestDDL_CascadeIsNotMissedWhenTheSchemaHasMovedOn)
+//   - A stream that stays behind describes all shards together. Such a description serves only statements that were visible before it.
+//     (TestShards_ReaderThatIsBehindDescribesThemTogether, TestEarlyShape_ServesOnlyAStatementThatWasVisibleBeforeItsDescription)
 //   - No error holds a password, a row or a statement of the application.
 //
 // # Visibility
