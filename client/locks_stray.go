@@ -138,7 +138,7 @@ func (l *lease) beginSweep(held *api.Held) *sweep {
 	}
 	s := &sweep{lease: l, line: l.strays.line, known: l.knownLocked()}
 	// A restored reentrant grant can have a count beyond its handles, and becomes a stray only when the last is unlocked.
-	if !l.strays.possible && !slices.ContainsFunc(held.Tokens, s.isStray) {
+	if !l.strays.possible && !slices.ContainsFunc(held.Tokens, s.isOrphaned) {
 		return nil
 	}
 	l.strays.possible = false
@@ -167,7 +167,7 @@ func (l *lease) endSweep(again bool) {
 	l.strays.possible = l.strays.possible || again
 }
 
-func (s *sweep) isStray(number uint64) bool { return number <= s.line && !s.known[number] }
+func (s *sweep) isOrphaned(number uint64) bool { return number <= s.line && !s.known[number] }
 
 // run ends the waits before the grants, so that no stray wait gets a lock that a stray grant frees. A sweep that finds
 // something is repeated, because a list shows only so many holders and waits of a lock.
@@ -206,8 +206,8 @@ func (s *sweep) listBy(ctx context.Context, query url.Values) ([]api.Lock, error
 			return own, err
 		}
 		for _, lock := range page.Locks {
-			lock.Holders = slices.DeleteFunc(lock.Holders, func(h api.Holder) bool { return !s.isOwnStray(h.Session, h.Token) })
-			lock.Queue = slices.DeleteFunc(lock.Queue, func(w api.Wait) bool { return !s.isOwnStray(w.Session, w.Ticket) })
+			lock.Holders = slices.DeleteFunc(lock.Holders, func(h api.Holder) bool { return !s.isOwnOrphan(h.Session, h.Token) })
+			lock.Queue = slices.DeleteFunc(lock.Queue, func(w api.Wait) bool { return !s.isOwnOrphan(w.Session, w.Ticket) })
 			if len(lock.Holders)+len(lock.Queue) > 0 {
 				own = append(own, lock)
 			}
@@ -219,8 +219,8 @@ func (s *sweep) listBy(ctx context.Context, query url.Values) ([]api.Lock, error
 	}
 }
 
-func (s *sweep) isOwnStray(session string, number uint64) bool {
-	return session == s.lease.session && s.isStray(number)
+func (s *sweep) isOwnOrphan(session string, number uint64) bool {
+	return session == s.lease.session && s.isOrphaned(number)
 }
 
 func (s *sweep) cancelWaits(locks []api.Lock) int {

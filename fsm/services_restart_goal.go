@@ -11,9 +11,9 @@ type goal struct {
 	unrecovered                        []string // see progress
 }
 
-// withGoal is rule 3. It returns the census with its goal, which begins with the expected number of instances. Each correction depends on
+// withGoal is rule 3. It returns the counts with their goal, which begins with the expected number of instances. Each correction depends on
 // those before it.
-func (c census) withGoal(g *progress, now uint64) census {
+func (c instanceCounts) withGoal(g *progress, now uint64) instanceCounts {
 	// A service that runs wants at least one instance, so that no rollout succeeds without having seen its release.
 	if !g.IsIdle {
 		c.wanted = max(1, c.expected) - c.spared
@@ -29,7 +29,7 @@ func (c census) withGoal(g *progress, now uint64) census {
 
 // leaveOutRemoved corrects for instances that an operator has removed without lowering the declared size. If one of 5 declared instances is
 // drained with the intent remove, the step wants 4, until the platform replaces it.
-func (c *census) leaveOutRemoved(g *progress) {
+func (c *instanceCounts) leaveOutRemoved(g *progress) {
 	if int(c.Replicas) != g.Declared { // whoever changes the declared size has counted the removed instances in it
 		return
 	}
@@ -41,7 +41,7 @@ func (c *census) leaveOutRemoved(g *progress) {
 
 // leaveOutExcused corrects for instances for which the step has stopped waiting. If one of 5 has not come back and HaltAfter is 2, the step
 // wants 4. If it comes after all, the step wants 5 again.
-func (c *census) leaveOutExcused(g *progress) {
+func (c *instanceCounts) leaveOutExcused(g *progress) {
 	c.excused = max(0, min(g.Excused, c.wanted+c.standbys-c.kept-c.proven-c.standing))
 	excusedStandbys := min(c.excused, max(0, c.standbys-c.standing))
 	c.standbys -= excusedStandbys
@@ -50,13 +50,13 @@ func (c *census) leaveOutExcused(g *progress) {
 
 // addSurplus corrects for a platform that runs more instances than were declared. If 2 are declared and 3 run, stopping one must still
 // count against the canary, so the step wants 2 and a surplus of 1.
-func (c *census) addSurplus(g *progress) {
+func (c *instanceCounts) addSurplus(g *progress) {
 	c.surplus = max(0, min(c.kept+g.Due-c.wanted, c.highest-c.expected))
 }
 
 // deferAbsent corrects for instances that were missing before the step. If one of 5 hosts is down and the budget allows 2, the step wants 4
 // until it has restarted those, and only then misses the fifth. It first waits for an instance that has only just ended.
-func (c *census) deferAbsent(g *progress, now uint64) {
+func (c *instanceCounts) deferAbsent(g *progress, now uint64) {
 	c.absent = max(0, min(g.Absent, c.down()-c.stillOwed))
 	leavesRoom := c.absent < min(c.wanted, c.expected-c.required(c.expected))
 	if leavesRoom && len(c.outdated) > 0 && now >= g.AbsentAt {
@@ -67,7 +67,7 @@ func (c *census) deferAbsent(g *progress, now uint64) {
 
 // leaveOutUnrecovered corrects for tolerated failures. If one of 5 new instances crashes and HaltAfter is 2, the step wants 4 at once, but
 // only until the service has recovered.
-func (c *census) leaveOutUnrecovered() {
+func (c *instanceCounts) leaveOutUnrecovered() {
 	excusable := max(0, min(c.missing(), c.wanted-1))
 	c.unrecovered = c.unrecovered[max(0, len(c.unrecovered)-excusable):]
 

@@ -28,7 +28,7 @@ type tallies struct {
 	Owed             int    `cbor:"6,keyasint,omitempty"`  // those drains for which no new instance has become available yet
 	InBatch          int    `cbor:"7,keyasint,omitempty"`  // drains of the present batch
 	BatchHasSuspects bool   `cbor:"8,keyasint,omitempty"`  // one of them was that of a suspect
-	Proven           int    `cbor:"9,keyasint,omitempty"`  // census.proven at the last count
+	Proven           int    `cbor:"9,keyasint,omitempty"`  // instanceCounts.proven at the last count
 	Standbys         int    `cbor:"11,keyasint,omitempty"` // that the step has stopped
 	LastCanary       uint64 `cbor:"12,keyasint,omitempty"` // the last token before the observation; later instances are not observed
 
@@ -86,9 +86,9 @@ func (g *progress) equal(other *progress) bool {
 		slices.Equal(g.Overtaken, other.Overtaken) && slices.Equal(g.Stuck, other.Stuck)
 }
 
-// recount takes a census, and stores what follows from it. No other function changes the progress because of a count.
-func (r restartRun) recount() census {
-	c := r.takeCensus()
+// recount counts the instances, and stores what follows from that. No other function changes the progress because of a count.
+func (r restartRun) recount() instanceCounts {
+	c := r.countInstances()
 	r.CompleteAt, r.Recycled, r.Overtaken = c.completeAt, c.recycled, c.overtakenIDs
 	r.Declared, r.Removed, r.Excused, r.Unrecovered = c.declared, c.removed, c.excused, c.unrecovered
 	r.Absent = c.absent

@@ -6,15 +6,17 @@ import "cmp"
 
 // isWaiting reports whether the platform owes the step an instance. A drain may take as long as it needs, and so may a pause of an
 // instance, a freeze, or a wait for room in the budget.
-func (r restartRun) isWaiting(c census) bool {
+func (r restartRun) isWaiting(c instanceCounts) bool {
 	return (c.missing() > 0 || r.Owed > c.stopping+c.coming) && !c.isProofInDoubt()
 }
 
 // isOverdue reports whether the step has waited for instances for too long.
-func (r restartRun) isOverdue(c census) bool { return r.isWaiting(c) && r.s.counters.Now >= r.DueAt }
+func (r restartRun) isOverdue(c instanceCounts) bool {
+	return r.isWaiting(c) && r.s.counters.Now >= r.DueAt
+}
 
 // updateWait begins, extends or ends the wait. Each bit of progress begins it anew.
-func (r restartRun) updateWait(c census) {
+func (r restartRun) updateWait(c instanceCounts) {
 	now := r.s.counters.Now
 	workLeft := len(c.outdated) + c.lacking() - c.coming
 
@@ -43,7 +45,7 @@ func (r restartRun) awaitStandby() {
 }
 
 // stopWaiting decides what it means that instances have not come.
-func (r restartRun) stopWaiting(c census) {
+func (r restartRun) stopWaiting(c instanceCounts) {
 	missing := c.missing()
 	r.Owed, r.DueAt, r.LeastWork = min(r.Owed, c.stopping), 0, 0
 	r.Due, r.Overtaken = min(r.Due, c.proven+c.coming+c.stopping), nil
@@ -88,7 +90,7 @@ func (r restartRun) stopWaiting(c census) {
 
 // giveUpSpares ends the wait for instances that the service does not want: those beyond its declared size, and those that were never
 // ready and may have been jobs.
-func (r restartRun) giveUpSpares(c census) census {
+func (r restartRun) giveUpSpares(c instanceCounts) instanceCounts {
 	c.surplus = 0
 
 	// A missing standby may be all that shows a release which does not start. So it stays wanted if the next stop would leave nothing,
@@ -106,7 +108,7 @@ const earlierWaitMs, earlierCheckMs = 30_000, 1000
 
 // awaitEarlierServices reports whether the rollout must wait for an earlier service in which every instance is failing. The rollout itself may
 // have caused that for a moment, so those instances count as failures only when the wait is over.
-func (r restartRun) awaitEarlierServices(c census) bool {
+func (r restartRun) awaitEarlierServices(c instanceCounts) bool {
 	var failing []Instance
 	for _, step := range r.p.Steps[:r.p.Step] {
 		isDown := r.s.countMembers(step.Service, func(v Instance) bool { return !v.outOfService() }) == 0

@@ -34,7 +34,7 @@ func (t *Task) relapsesOf(revision uint64) *compare.Relapses {
 }
 
 // noteOtherMembers looks in one value of a window for members that are not compared.
-func (c *spotCache) noteOtherMembers(rows []mapping.Row, results []compare.Result) {
+func (c *mappingSpotChecks) noteOtherMembers(rows []mapping.Row, results []compare.Result) {
 	at := slices.IndexFunc(results, func(r compare.Result) bool { return r.Verdict == mapping.Equal || r.Verdict == mapping.Stale })
 	if at < 0 || !c.table.mapping.Foreign() {
 		return
@@ -47,7 +47,7 @@ func (c *spotCache) noteOtherMembers(rows []mapping.Row, results []compare.Resul
 }
 
 // relapsedColumns returns the columns whose differences have come back, until all rows have been seen without one.
-func (c *spotCache) relapsedColumns() []string {
+func (c *mappingSpotChecks) relapsedColumns() []string {
 	columns := c.queue.Relapses.Columns()
 	switch {
 	case len(columns) == 0:

@@ -21,9 +21,9 @@ const (
 
 // question collects the keys whose deletion needs an approval.
 type question struct {
-	census  orphan.Census
-	samples map[orphan.Kind][]fsm.Difference
-	keys    []string
+	countsByKind orphan.Census
+	samples      map[orphan.Kind][]fsm.Difference
+	keys         []string
 }
 
 // mayAsk reports whether the reconciliation deletes keys without a row if a person approves.
@@ -33,12 +33,12 @@ func (p *reconciliation) mayAsk() bool {
 
 func (k *keyPhase) askAbout(s *compare.Suspect, seen *compare.Reading) {
 	q := &k.question
-	if q.census == nil {
-		q.census, q.samples = orphan.Census{}, map[orphan.Kind][]fsm.Difference{}
+	if q.countsByKind == nil {
+		q.countsByKind, q.samples = orphan.Census{}, map[orphan.Kind][]fsm.Difference{}
 	}
 
 	kind := orphan.KindOf(seen.Held())
-	q.census[kind]++
+	q.countsByKind[kind]++
 	if len(q.samples[kind]) < fsm.SamplesMax {
 		q.samples[kind] = append(q.samples[kind], k.sampleOf(s, seen))
 	}
@@ -49,7 +49,7 @@ func (k *keyPhase) askAbout(s *compare.Suspect, seen *compare.Reading) {
 
 // examples returns the samples, the rarest kinds first.
 func (q *question) examples() (all []fsm.Difference) {
-	for _, kind := range q.census.Kinds() {
+	for _, kind := range q.countsByKind.Kinds() {
 		slices.SortFunc(q.samples[kind], func(a, b fsm.Difference) int { return cmp.Compare(a.Key, b.Key) })
 		all = append(all, q.samples[kind]...)
 	}
@@ -88,7 +88,7 @@ func (k *keyPhase) conclude(ctx context.Context) error {
 
 // text returns what a person is asked about a number of keys.
 func (q *question) text(waiting uint64) string {
-	expiring, permanent := q.census.Count()
+	expiring, permanent := q.countsByKind.Count()
 	doubt := fmt.Sprintf(" may be stale, or may be data that exists only in Redis: %d without an expiry, %d with one", permanent, expiring)
 	if counted := expiring + permanent; counted < waiting { // a former leader has found the others, or some were approved
 		doubt += fmt.Sprintf(", %d not examined", waiting-counted)

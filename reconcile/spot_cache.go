@@ -14,8 +14,8 @@ const (
 	spotWindowShrink = 8         // a timeout divides the rows of a window by this
 )
 
-// spotCache has the spot checks of one revision of a mapping. It belongs to the goroutine of its source.
-type spotCache struct {
+// mappingSpotChecks has the spot checks of one revision of a mapping. It belongs to the goroutine of its source.
+type mappingSpotChecks struct {
 	task      *Task
 	shared    *spotShared
 	record    spotRecord
@@ -31,9 +31,9 @@ type spotCache struct {
 	bytesRead          int // since the last turn was charged
 	windowMax          int // rows in one window; see shrinkWindow
 
-	wanted   bool      // something has happened that calls for a look now
-	answered time.Time // when the last such look began
-	settling time.Time // the same, while its suspects have no verdict
+	wanted          bool      // something has happened that calls for a look now
+	answered        time.Time // when the last such look began
+	confirmingSince time.Time // the same, while its suspects have no verdict
 
 	suspects           map[string]*spotSuspect // by the row's key
 	confirmedAt        []time.Time             // when the latest differences were confirmed
@@ -55,8 +55,8 @@ type spotCache struct {
 	keptAt time.Time
 }
 
-func newSpotCache(t *Task, record spotRecord) *spotCache {
-	c := &spotCache{task: t, shared: &spotShared{revision: record.Revision, target: record.Target}, wanted: true,
+func newMappingSpotChecks(t *Task, record spotRecord) *mappingSpotChecks {
+	c := &mappingSpotChecks{task: t, shared: &spotShared{revision: record.Revision, target: record.Target}, wanted: true,
 		sweep: newSweep(record.Compared.Rows), suspects: map[string]*spotSuspect{}, windowMax: spotWindowMax}
 	c.queue = compare.Queue{ConfirmMs: uint64(t.config.SpotConfirm.Milliseconds()), RelayWait: t.config.RelayWait, WaitingMax: spotSuspectsMax}
 	c.queue.Relapses = t.relapsesOf(record.Revision)
@@ -75,7 +75,7 @@ func newSpotCache(t *Task, record spotRecord) *spotCache {
 }
 
 // follow takes over what the state says now. Anything that has happened to the table or to its servers calls for a look.
-func (c *spotCache) follow(now spotRecord) {
+func (c *mappingSpotChecks) follow(now spotRecord) {
 	was := c.record
 	c.record = now
 
@@ -111,7 +111,7 @@ func (c *spotCache) follow(now spotRecord) {
 
 	if c.suspended {
 		c.forgetSuspects()
-		c.settling = time.Time{}
+		c.confirmingSince = time.Time{}
 	}
 
 	tableChanged := now.Index != was.Index || now.Origin != was.Origin || now.Captured != was.Captured
@@ -126,38 +126,38 @@ func (c *spotCache) follow(now spotRecord) {
 
 // urgent reports whether the cache should be looked at without waiting for its turn: because somebody has asked for that, or
 // because something has happened to it.
-func (c *spotCache) urgent() (asked, wanted bool) {
-	if !c.settling.IsZero() || time.Now().Before(c.pausedUntil) {
+func (c *mappingSpotChecks) urgent() (asked, wanted bool) {
+	if !c.confirmingSince.IsZero() || time.Now().Before(c.pausedUntil) {
 		return false, false
 	}
 	c.task.spots.locked(func() { asked = c.shared.asked.After(c.answered) })
 	return asked, c.wanted
 }
 
-func (c *spotCache) heavy() bool { return c.rowBytes > spotRowBytes }
+func (c *mappingSpotChecks) heavy() bool { return c.rowBytes > spotRowBytes }
 
 // window returns how many rows to read at once, at most the given number.
-func (c *spotCache) window(most int) int {
+func (c *mappingSpotChecks) window(most int) int {
 	return max(1, min(most, c.windowMax, spotWindowBytes/max(1, c.rowBytes)))
 }
 
 // shrinkWindow makes the next reads smaller after a timeout. A value with a list can have thousands of rows, and only a read that
 // succeeds reveals its size. Without lists, a timeout is the server's fault, and smaller reads would only delay the checks.
-func (c *spotCache) shrinkWindow() {
+func (c *mappingSpotChecks) shrinkWindow() {
 	if len(c.table.mapping.Lists()) > 0 {
 		c.windowMax = max(1, c.window(spotWindowMax)/spotWindowShrink)
 	}
 }
 
 // growWindow doubles the limit of a window after a turn that has succeeded quickly.
-func (c *spotCache) growWindow(took time.Duration) {
+func (c *mappingSpotChecks) growWindow(took time.Duration) {
 	if took < spotQuickTurn {
 		c.windowMax = min(2*c.windowMax, spotWindowMax)
 	}
 }
 
 // compareRows compares rows with their keys, and suspects those that differ.
-func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
+func (c *mappingSpotChecks) compareRows(ctx context.Context, rows []mapping.Row) error {
 	bytes := mapping.BytesOf(rows) * c.table.mapping.KeyCount()
 	c.bytesRead += bytes
 	if len(rows) > 0 {
@@ -183,7 +183,7 @@ func (c *spotCache) compareRows(ctx context.Context, rows []mapping.Row) error {
 }
 
 // noteNotComparable notes a row that can have no key or no value. The row may be nil.
-func (c *spotCache) noteNotComparable(why string, row *mapping.Row) {
+func (c *mappingSpotChecks) noteNotComparable(why string, row *mapping.Row) {
 	c.notComparable, c.notComparablePK, c.notComparableAt = why, nil, time.Now()
 	if row != nil {
 		c.notComparablePK = row.PK
@@ -191,7 +191,7 @@ func (c *spotCache) noteNotComparable(why string, row *mapping.Row) {
 }
 
 // looked notes a look at rows of the table that has succeeded.
-func (c *spotCache) looked(began time.Time, rows int) {
+func (c *mappingSpotChecks) looked(began time.Time, rows int) {
 	c.failures = 0
 	c.task.spots.locked(func() {
 		c.shared.report.Looked = began
@@ -201,7 +201,7 @@ func (c *spotCache) looked(began time.Time, rows int) {
 }
 
 // noteHindrance notes why the cache is not looked at, and reports whether that is new.
-func (c *spotCache) noteHindrance(why string) (fresh bool) {
+func (c *mappingSpotChecks) noteHindrance(why string) (fresh bool) {
 	c.task.spots.locked(func() {
 		fresh = c.shared.report.Hindrance != why
 		c.shared.report.Hindrance = why
@@ -211,7 +211,7 @@ func (c *spotCache) noteHindrance(why string) (fresh bool) {
 }
 
 // isWrong reports whether a confirmed difference is left that nobody repairs, or may be left.
-func (c *spotCache) isWrong() bool {
+func (c *mappingSpotChecks) isWrong() bool {
 	for _, s := range c.suspects {
 		if s.wrong != nil && !s.repaired {
 			return true
@@ -221,7 +221,7 @@ func (c *spotCache) isWrong() bool {
 }
 
 // awaitsVerdict reports whether a suspect is neither confirmed nor dismissed yet.
-func (c *spotCache) awaitsVerdict() bool {
+func (c *mappingSpotChecks) awaitsVerdict() bool {
 	for _, s := range c.suspects {
 		if s.wrong == nil {
 			return true
@@ -231,7 +231,7 @@ func (c *spotCache) awaitsVerdict() bool {
 }
 
 // noteUntracked notes a difference that is not kept among the suspects.
-func (c *spotCache) noteUntracked(orphan bool) {
+func (c *mappingSpotChecks) noteUntracked(orphan bool) {
 	if orphan {
 		c.untrackedOrphansAt = time.Now()
 	} else {
@@ -248,7 +248,7 @@ func isBetterExample(a, b *spot.Example) bool {
 }
 
 // publish shows the cache's state to other goroutines.
-func (c *spotCache) publish() {
+func (c *mappingSpotChecks) publish() {
 	seenSince := c.sweep.seenSince()
 	if seenSince.After(c.notComparableAt) {
 		c.notComparable = ""

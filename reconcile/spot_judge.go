@@ -40,7 +40,7 @@ type spotSuspect struct {
 
 // suspect begins to check rows that seem to differ. It leaves out those whose events explain that. With orphans, the
 // rows seem not to exist.
-func (c *spotCache) suspect(ctx context.Context, keys [][]string, orphans bool) error {
+func (c *mappingSpotChecks) suspect(ctx context.Context, keys [][]string, orphans bool) error {
 	if len(keys) == 0 {
 		return nil
 	}
@@ -69,24 +69,24 @@ func (c *spotCache) suspect(ctx context.Context, keys [][]string, orphans bool) 
 	return c.step(ctx)
 }
 
-func (c *spotCache) enqueue(s *spotSuspect) {
+func (c *mappingSpotChecks) enqueue(s *spotSuspect) {
 	s.queued = true
 	c.queue.Add(&s.Suspect)
 }
 
-func (c *spotCache) step(ctx context.Context) error {
+func (c *mappingSpotChecks) step(ctx context.Context) error {
 	c.queue.BatchSize = c.window(spotSuspectsMax)
 	return c.queue.Step(ctx)
 }
 
-func (c *spotCache) forgetSuspects() {
+func (c *mappingSpotChecks) forgetSuspects() {
 	clear(c.suspects)
 	c.queue.Clear()
 }
 
 // wrongCount counts either the confirmed keys without a row, or the other differences. They have separate limits, because
 // the first may never be repaired.
-func (c *spotCache) wrongCount(orphans bool) (n int) {
+func (c *mappingSpotChecks) wrongCount(orphans bool) (n int) {
 	for _, s := range c.suspects {
 		if s.wrong != nil && (s.wrong.Class == spot.ClassOrphan) == orphans {
 			n++
@@ -95,11 +95,11 @@ func (c *spotCache) wrongCount(orphans bool) (n int) {
 	return n
 }
 
-// beginSettling notes a look that was asked for. It is settled when its suspects have their verdicts.
-func (c *spotCache) beginSettling(began time.Time) {
+// beginConfirming notes a look that was asked for. It is settled when its suspects have their verdicts.
+func (c *mappingSpotChecks) beginConfirming(began time.Time) {
 	c.wanted = false
 	c.answered = began
-	c.settling = began
+	c.confirmingSince = began
 	for _, s := range c.suspects {
 		s.awaited = s.wrong == nil
 		s.due = time.Time{}
@@ -107,9 +107,9 @@ func (c *spotCache) beginSettling(began time.Time) {
 }
 
 // untilRevisit returns how soon the suspects should be visited again.
-func (c *spotCache) untilRevisit() time.Duration {
+func (c *mappingSpotChecks) untilRevisit() time.Duration {
 	switch {
-	case !c.settling.IsZero():
+	case !c.confirmingSince.IsZero():
 		return spotPoll
 	case c.isWrong():
 		return spotRefresh
@@ -118,7 +118,7 @@ func (c *spotCache) untilRevisit() time.Duration {
 }
 
 // revisit takes the next step with each suspect, and reports those that it confirms.
-func (c *spotCache) revisit(ctx context.Context) error {
+func (c *mappingSpotChecks) revisit(ctx context.Context) error {
 	c.task.Log.View(func(state *fsm.State) { // the status reports a dead letter by itself
 		maps.DeleteFunc(c.suspects, func(_ string, s *spotSuspect) bool { _, dead := state.DeadLetter(s.Ref); return dead })
 	})
@@ -139,16 +139,16 @@ func (c *spotCache) revisit(ctx context.Context) error {
 	c.publish() // before the look counts as settled
 
 	awaited := func(s *spotSuspect) bool { return s.awaited }
-	if !c.settling.IsZero() && !slices.ContainsFunc(slices.Collect(maps.Values(c.suspects)), awaited) {
-		c.task.spots.locked(func() { c.shared.report.Settled = c.settling })
-		c.settling = time.Time{}
+	if !c.confirmingSince.IsZero() && !slices.ContainsFunc(slices.Collect(maps.Values(c.suspects)), awaited) {
+		c.task.spots.locked(func() { c.shared.report.Settled = c.confirmingSince })
+		c.confirmingSince = time.Time{}
 	}
 	return c.logExample(ctx)
 }
 
 // conclude acts on the outcome of a suspect. A confirmed difference stays until it is seen to be right, and is read again ever
 // more seldom.
-func (c *spotCache) conclude(suspect *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
+func (c *mappingSpotChecks) conclude(suspect *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
 	s := c.suspects[suspect.Ref.PK]
 	if s == nil || &s.Suspect != suspect { // it has become a dead letter
 		return
@@ -177,7 +177,7 @@ func (c *spotCache) conclude(suspect *compare.Suspect, outcome compare.Outcome, 
 }
 
 // confirm notes a difference. One that was known counts again only if its repair has not helped.
-func (c *spotCache) confirm(s *spotSuspect, seen *compare.Reading) {
+func (c *mappingSpotChecks) confirm(s *spotSuspect, seen *compare.Reading) {
 	if s.wrong == nil || s.repaired {
 		s.wrong = &spot.Example{Key: seen.Key, Class: seen.Class()}
 		s.repaired, s.since = false, time.Now()
@@ -196,12 +196,12 @@ func (c *spotCache) confirm(s *spotSuspect, seen *compare.Reading) {
 	}
 }
 
-func (c *spotCache) hasManyDifferences() bool {
+func (c *mappingSpotChecks) hasManyDifferences() bool {
 	return len(c.confirmedAt) > spotSingles && time.Since(c.confirmedAt[0]) < spotSinglesIn
 }
 
 // report passes the confirmed differences on, and notes what was done about them.
-func (c *spotCache) report(ctx context.Context) error {
+func (c *mappingSpotChecks) report(ctx context.Context) error {
 	found := spot.Found{Many: c.hasManyDifferences() || !c.untrackedAt.IsZero()}
 	for _, s := range c.suspects {
 		switch {
@@ -238,7 +238,7 @@ func (c *spotCache) report(ctx context.Context) error {
 }
 
 // suspendUntilReconciled stops the spot checks, and forgets the differences that the reconciliation will repair.
-func (c *spotCache) suspendUntilReconciled() {
+func (c *mappingSpotChecks) suspendUntilReconciled() {
 	c.suspended = true
 	c.untrackedAt = time.Time{}
 	c.confirmedAt = nil
@@ -246,7 +246,7 @@ func (c *spotCache) suspendUntilReconciled() {
 }
 
 // logExample keeps an example in the state for as long as a difference is left, so that the next leader knows of it.
-func (c *spotCache) logExample(ctx context.Context) error {
+func (c *mappingSpotChecks) logExample(ctx context.Context) error {
 	wrong := c.isWrong()
 	if wrong == c.exampleLogged || (wrong && c.example == nil) {
 		return nil

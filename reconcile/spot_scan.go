@@ -238,7 +238,7 @@ func (s *spotScanner) give(keys []string, takers []taker, thorough bool) (full b
 
 // compareSomeKeys compares the cache's keys among the first ones of its target, which are all keys of a small target. It
 // returns their cost in rows.
-func (c *spotCache) compareSomeKeys(ctx context.Context) (int, error) {
+func (c *mappingSpotChecks) compareSomeKeys(ctx context.Context) (int, error) {
 	target, sweeps := c.task.Sweepers[c.record.Target]
 	if !sweeps {
 		return 0, nil

@@ -46,7 +46,7 @@ const (
 type spotter struct {
 	task   *Task
 	name   string
-	caches []*spotCache
+	caches []*mappingSpotChecks
 	burst  *rate.Limiter
 
 	refreshed  time.Time
@@ -105,7 +105,7 @@ func (s *spotter) step(ctx context.Context) time.Duration {
 			s.attempt(ctx, c, func(ctx context.Context) error { return s.lookNow(ctx, c) })
 		}
 
-		if len(c.suspects) > 0 || !c.settling.IsZero() || c.exampleLogged != c.isWrong() {
+		if len(c.suspects) > 0 || !c.confirmingSince.IsZero() || c.exampleLogged != c.isWrong() {
 			s.attempt(ctx, c, c.revisit)
 			wait = min(wait, c.untilRevisit())
 		}
@@ -131,22 +131,22 @@ func (s *spotter) takeTurn(ctx context.Context, due *time.Time, turn func(contex
 	return time.Until(*due)
 }
 
-// perCache returns the rows that each cache could have in a turn, so that all get one within spotRest.
-func (s *spotter) perCache() int {
+// perMapping returns the rows that each cache could have in a turn, so that all get one within spotRest.
+func (s *spotter) perMapping() int {
 	return s.task.config.SpotRowsPerSecond * int(spotRest.Seconds()) / max(1, len(s.caches))
 }
 
 // window returns the number of rows in one window.
-func (s *spotter) window() int { return min(max(s.perCache(), spotWindowMin), spotWindowMax) }
+func (s *spotter) window() int { return min(max(s.perMapping(), spotWindowMin), spotWindowMax) }
 
 // windows returns the number of windows in one turn, which uses the rows of at most a second.
 func (s *spotter) windows() int {
-	rows := min(s.perCache(), s.task.config.SpotRowsPerSecond)
+	rows := min(s.perMapping(), s.task.config.SpotRowsPerSecond)
 	return min(max(rows/spotWindowMax, 1), spotWindowsMax)
 }
 
 // windowsFor returns that for one cache. It is one if its rows are large, or may be.
-func (s *spotter) windowsFor(c *spotCache) int {
+func (s *spotter) windowsFor(c *mappingSpotChecks) int {
 	if c.heavy() || c.rowBytes == 0 {
 		return 1
 	}
@@ -170,7 +170,7 @@ func (s *spotter) refresh() {
 	var records []spotRecord
 	s.task.Log.View(func(state *fsm.State) { records = spotRecords(state, s.name) })
 
-	former := map[string]*spotCache{}
+	former := map[string]*mappingSpotChecks{}
 	for _, c := range s.caches {
 		former[c.record.Name] = c
 	}
@@ -183,7 +183,7 @@ func (s *spotter) refresh() {
 			if s.task.withoutSpots(record.Mapping) != "" {
 				continue
 			}
-			c = newSpotCache(s.task, record)
+			c = newMappingSpotChecks(s.task, record)
 		}
 
 		delete(former, record.Name)
@@ -220,7 +220,7 @@ func spotRecords(state *fsm.State, source string) (records []spotRecord) {
 
 // compareRows compares the next windows of one table, and returns their number.
 func (s *spotter) compareRows(ctx context.Context) (used int) {
-	var next *spotCache
+	var next *mappingSpotChecks
 	now := time.Now()
 	for _, c := range s.caches {
 		if s.isReady(c) && !now.Before(c.sweep.restUntil) && (next == nil || c.rowsDue().Before(next.rowsDue())) {
@@ -271,13 +271,13 @@ func (s *spotter) compareKeys(ctx context.Context) (used int) {
 }
 
 // isReady reports whether a cache may take a turn.
-func (s *spotter) isReady(c *spotCache) bool {
+func (s *spotter) isReady(c *mappingSpotChecks) bool {
 	now := time.Now()
 	return !c.suspended && !now.Before(c.pausedUntil) && (!c.heavy() || !now.Before(s.heavyUntil))
 }
 
 // nextForKeys returns alternately the cache that has waited longest, and the one that holds up the scan. It is nil if none has keys.
-func (s *spotter) nextForKeys() (next *spotCache) {
+func (s *spotter) nextForKeys() (next *mappingSpotChecks) {
 	s.fullest = !s.fullest
 	s.task.spots.locked(func() {
 		for _, c := range s.caches {
@@ -299,7 +299,7 @@ func (s *spotter) nextForKeys() (next *spotCache) {
 }
 
 // rowsDue orders the turns. A cache that is known to be wrong yields to others, because damage seldom hits only one.
-func (c *spotCache) rowsDue() time.Time {
+func (c *mappingSpotChecks) rowsDue() time.Time {
 	if c.exampleLogged {
 		return c.rowsTurn.Add(spotRest)
 	}
@@ -307,7 +307,7 @@ func (c *spotCache) rowsDue() time.Time {
 }
 
 // charge makes caches with large rows wait for as long as the bytes of the last turn would have taken in small rows.
-func (s *spotter) charge(c *spotCache) {
+func (s *spotter) charge(c *mappingSpotChecks) {
 	if c.heavy() {
 		perSecond := s.task.config.SpotRowsPerSecond * spotRowBytes
 		s.heavyUntil = time.Now().Add(time.Duration(c.bytesRead) * time.Second / time.Duration(perSecond))
@@ -316,7 +316,7 @@ func (s *spotter) charge(c *spotCache) {
 }
 
 // admits reports whether the load of a cache's servers allows a look.
-func (s *spotter) admits(ctx context.Context, c *spotCache) bool {
+func (s *spotter) admits(ctx context.Context, c *mappingSpotChecks) bool {
 	hold := s.loads[c.record.Target]
 	if time.Now().After(hold.until) {
 		ctx, cancel := context.WithTimeout(ctx, spotTimeout)
@@ -335,7 +335,7 @@ func (s *spotter) admits(ctx context.Context, c *spotCache) bool {
 }
 
 // attempt runs work on a cache, and pauses the cache after a failure.
-func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.Context) error) {
+func (s *spotter) attempt(ctx context.Context, c *mappingSpotChecks, work func(context.Context) error) {
 	if time.Now().Before(c.pausedUntil) {
 		return
 	}
@@ -373,7 +373,7 @@ func (s *spotter) attempt(ctx context.Context, c *spotCache, work func(context.C
 }
 
 // lookNow makes a look that does not wait for its turn. If its budget allows, it compares a small cache whole.
-func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
+func (s *spotter) lookNow(ctx context.Context, c *mappingSpotChecks) error {
 	began := time.Now()
 	read, limit := 0, spotWindowMin
 	whole := s.burst.Tokens() >= 2*spotWholeRows
@@ -405,12 +405,12 @@ func (s *spotter) lookNow(ctx context.Context, c *spotCache) error {
 	}
 
 	c.bytesRead = 0 // this look has its own budget
-	c.beginSettling(began)
+	c.beginConfirming(began)
 	return nil
 }
 
 // compareWindows compares the next rows of the table with their keys. It returns their number, and that of the windows that it has used.
-func (c *spotCache) compareWindows(ctx context.Context, window, windows int) (compared, used int, err error) {
+func (c *mappingSpotChecks) compareWindows(ctx context.Context, window, windows int) (compared, used int, err error) {
 	began := time.Now()
 	rows, used, err := c.sweep.read(ctx, c.table, c.window(window), windows)
 	if err != nil {
@@ -426,7 +426,7 @@ func (c *spotCache) compareWindows(ctx context.Context, window, windows int) (co
 }
 
 // compareScanned compares keys that the scan of the target has found, and those that did not follow a change.
-func (c *spotCache) compareScanned(ctx context.Context, most int) error {
+func (c *mappingSpotChecks) compareScanned(ctx context.Context, most int) error {
 	var scanned, changed [][]string
 	c.task.spots.locked(func() {
 		n := min(len(c.shared.scanned), most)
@@ -449,7 +449,7 @@ func (c *spotCache) compareScanned(ctx context.Context, most int) error {
 
 // compareKeys looks for the rows of keys. If keys may be absent, it also compares their values, because a sweep through
 // the table finds few of them.
-func (c *spotCache) compareKeys(ctx context.Context, keys [][]string) error {
+func (c *mappingSpotChecks) compareKeys(ctx context.Context, keys [][]string) error {
 	rule := c.table.mapping.KeysOnly()
 	valuesToo := !c.table.mapping.Spec().Fills()
 	if valuesToo {

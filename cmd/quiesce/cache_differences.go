@@ -54,12 +54,12 @@ func (c *cli) showOrphans(ctx context.Context, p api.Reconciliation) error {
 		return err
 	}
 
-	census := orphan.Census{}
+	countsByKind := orphan.Census{}
 	kindOf := func(x api.Orphan) orphan.Kind { return orphan.Kind{Content: x.Content, Expires: x.TTLMs > 0} }
 	for _, x := range found {
-		census[kindOf(x)]++
+		countsByKind[kindOf(x)]++
 	}
-	kinds := census.Kinds()
+	kinds := countsByKind.Kinds()
 	slices.SortFunc(found, func(a, b api.Orphan) int {
 		return cmp.Or(slices.Index(kinds, kindOf(a))-slices.Index(kinds, kindOf(b)), cmp.Compare(a.Key, b.Key))
 	})
@@ -76,7 +76,7 @@ func (c *cli) showOrphans(ctx context.Context, p api.Reconciliation) error {
 			fmt.Fprintf(w, row, plain(x.Content), expiry, plain(x.Key))
 		}
 
-		expiring, permanent := census.Count()
+		expiring, permanent := countsByKind.Count()
 		fmt.Fprintf(w, "\n%s without a row: %d without an expiry, %d with one\n", text.Count(expiring+permanent, "key"), permanent, expiring)
 		writeChoices(w, p)
 	})

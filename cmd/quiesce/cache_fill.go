@@ -26,7 +26,7 @@ const (
 // awaitFill waits until the leader has filled the cache, and prints the result.
 func (a *addition) awaitFill(ctx context.Context) error {
 	if a.plan.InvalidatesExisting { // the file says that some keys are stale
-		end, err := a.settle(ctx, a.needsPerson)
+		end, err := a.awaitCurrent(ctx, a.needsPerson)
 		if err == nil && !end.Current {
 			return advise(errors.New(end.Cache.Why), "%s", end.Cache.Next)
 		}
@@ -34,14 +34,14 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	}
 
 	if a.spec.Mode == mapping.Invalidate { // the gradual removal of its keys may take long
-		_, err := a.settle(ctx, func(cache api.Cache) bool { return cache.State != api.CacheInStep && cache.State != api.CacheBehind })
+		_, err := a.awaitCurrent(ctx, func(cache api.Cache) bool { return cache.State != api.CacheInStep && cache.State != api.CacheBehind })
 		if err == nil && !a.asked.adopt {
 			a.step("rows", "are not written: in mode invalidate, readers fill the cache")
 		}
 		return err
 	}
 
-	end, err := a.settle(ctx, a.needsPerson)
+	end, err := a.awaitCurrent(ctx, a.needsPerson)
 	if err != nil {
 		return err
 	}
@@ -235,8 +235,8 @@ func (a *addition) reconciliationsAfter(ctx context.Context, id uint64) ([]api.R
 	return slices.DeleteFunc(list.Reconciliations, func(p api.Reconciliation) bool { return p.ID <= id }), err
 }
 
-// settle waits until the cache is current as of now, or until its status ends the wait. It says what it waits for.
-func (a *addition) settle(ctx context.Context, endsWait func(api.Cache) bool) (answer api.CacheWaited, err error) {
+// awaitCurrent waits until the cache is current as of now, or until its status ends the wait. It says what it waits for.
+func (a *addition) awaitCurrent(ctx context.Context, endsWait func(api.Cache) bool) (answer api.CacheWaited, err error) {
 	began, moved, said := time.Now(), time.Now(), ""
 	for {
 		ask := api.WaitCache{WaitMs: millis(min(time.Second, a.timeout/2)), BeforeMs: uint64(min(time.Since(began), 24*time.Hour).Milliseconds())}

@@ -147,9 +147,9 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 	}
 
 	t := table{head: []string{"CACHE", "WAY", "STATE", "CURRENT AS OF", "LAST COMPARED", "SPOT CHECKS, LAST HOUR", "ALL ROWS SEEN"}}
-	settles := slices.ContainsFunc(caches, func(cache api.Cache) bool { return cache.SettledAgeMs != nil || cache.HeldBy != "" })
+	showsSettledColumn := slices.ContainsFunc(caches, func(cache api.Cache) bool { return cache.SettledAgeMs != nil || cache.HeldBy != "" })
 	const settledColumn = 4
-	if settles {
+	if showsSettledColumn {
 		t.head = slices.Insert(t.head, settledColumn, "SETTLED AS OF")
 	}
 
@@ -162,7 +162,7 @@ func writeCaches(w io.Writer, caches []api.Cache) {
 			}
 		}
 		cells := []string{cache.Name, cache.Way, words(cache.State), agoText(cache.CurrentAgeMs), comparisonText(cache), checked, within}
-		if settles {
+		if showsSettledColumn {
 			cells = slices.Insert(cells, settledColumn, agoText(cache.SettledAgeMs))
 		}
 		t.add(cells...)

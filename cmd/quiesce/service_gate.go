@@ -34,16 +34,16 @@ func (g gate) check() func(context.Context) error {
 		return nil
 	}
 	asker := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	settled := false
+	passedForGood := false
 	return func(ctx context.Context) (err error) {
 		switch {
-		case settled:
+		case passedForGood:
 		case g.file != "":
 			_, err = os.Stat(g.file)
-			settled = err == nil
+			passedForGood = err == nil
 		default:
 			err = g.ask(ctx, asker)
-			settled = err == nil && g.once
+			passedForGood = err == nil && g.once
 		}
 		return err
 	}

@@ -53,7 +53,7 @@ func (s *Stream) noteCascades(l *layout, deleted, updated bool, into *parentChan
 		s.past.remember(&s.current, t.name, after)
 	}
 
-	cascades := slices.ContainsFunc(t.children, func(k *edge) bool {
+	cascades := slices.ContainsFunc(t.children, func(k *cascadingKey) bool {
 		cascadesUpdate := updated && acts(k.onUpdate) && l.changesAny(k.referenced)
 		return (deleted && k.deletes) || cascadesUpdate
 	})
@@ -187,7 +187,7 @@ func (w *walk) run(ctx context.Context) error {
 }
 
 // descend adds the steps that one foreign key makes of a step of its parent.
-func (w *walk) descend(ctx context.Context, e *edge, parent step) error {
+func (w *walk) descend(ctx context.Context, e *cascadingKey, parent step) error {
 	var deleted, nulled []version // the values whose children are deleted, or lose their parent
 	for _, c := range parent.changes {
 		old := parent.table.cells(c.before, e.referenced)
@@ -216,7 +216,7 @@ func (w *walk) descend(ctx context.Context, e *edge, parent step) error {
 }
 
 // change adds a step for the rows that refer to some values. becomes returns what the foreign key makes of such a row.
-func (w *walk) change(ctx context.Context, e *edge, values []version, becomes func(version) version) error {
+func (w *walk) change(ctx context.Context, e *cascadingKey, values []version, becomes func(version) version) error {
 	next := step{table: e.child}
 	take := func(v version) bool {
 		c := change{before: v, after: becomes(v)}

@@ -59,16 +59,16 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 		}
 	}
 
-	s.tables, s.layout, s.dependencies, s.settleAt = p.tables, nil, dependencies, Offset{}
+	s.tables, s.layout, s.dependencies, s.schemaCaughtUpAt = p.tables, nil, dependencies, Offset{}
 	s.unconfirmed.tables = nil
 	for _, t := range s.tables {
 		// A new plan must keep the open confirmations, or barriers would pass rows whose columns may have moved outside the log.
 		if t.hasNewID {
 			s.unconfirmed.add(t.name)
 		}
-		s.settleAt = later(s.settleAt, t.outdatedBy)
-		if t.unsettled {
-			s.settleAt = later(s.settleAt, t.describedBy)
+		s.schemaCaughtUpAt = later(s.schemaCaughtUpAt, t.outdatedBy)
+		if t.isAheadOfStream {
+			s.schemaCaughtUpAt = later(s.schemaCaughtUpAt, t.describedBy)
 		}
 	}
 
@@ -176,10 +176,10 @@ func (s *Stream) publishPlan() {
 	b.Dependencies, b.shapes, s.reshaped = s.dependencies, s.shapes(), nil
 }
 
-// settle acts when the stream has passed all statements that the descriptions may reflect. It forgets the former foreign keys, and
+// finishSchemaCatchUp acts when the stream has passed all statements that the descriptions may reflect. It forgets the former foreign keys, and
 // describes the tables anew that have changed outside the log.
-func (s *Stream) settle(ctx context.Context) error {
-	if s.settleAt == (Offset{}) || s.offset.Before(s.settleAt) {
+func (s *Stream) finishSchemaCatchUp(ctx context.Context) error {
+	if s.schemaCaughtUpAt == (Offset{}) || s.offset.Before(s.schemaCaughtUpAt) {
 		return nil
 	}
 
@@ -191,7 +191,7 @@ func (s *Stream) settle(ctx context.Context) error {
 			s.needForUnloggedChange(t)
 			delete(known, name)
 		case known[name] != nil:
-			known[name] = t.settled()
+			known[name] = t.withoutPendingDDL()
 		}
 	}
 	if err := s.replan(ctx, known); err != nil {
@@ -209,10 +209,10 @@ func (s *Stream) settle(ctx context.Context) error {
 	return nil
 }
 
-// settled returns a copy without what was needed to judge a burst of statements. The Schema may still have the original.
-func (t *shape) settled() *shape {
+// withoutPendingDDL returns a copy without what was needed to judge a burst of statements. The Schema may still have the original.
+func (t *shape) withoutPendingDDL() *shape {
 	next := *t
-	next.unsettled = false
+	next.isAheadOfStream = false
 	next.former = nil
 	next.original = nil
 	next.mayHaveShrunk = false
@@ -281,7 +281,7 @@ func (t *shape) ahead(of *transaction) bool { return !t.describedBy.Before(of.be
 
 // succeed carries over from the shape before a statement what is needed to judge further statements of the same burst.
 func (t *shape) succeed(before *shape, statement *transaction) {
-	t.unsettled = true
+	t.isAheadOfStream = true
 	t.dropped = before.dropped
 	t.certain = maps.Clone(before.columns)
 	t.original = &original{columns: before.columns, foreignKeys: len(before.parents)}

@@ -76,11 +76,11 @@ func (s *Stream) inheritIDs(ended *Stream) {
 	s.restarts = ended.restarts
 }
 
-// noteDoubts finds the mappings that an unsettled table reaches. Only their rows may have been misread.
+// noteDoubts finds the mappings of a table whose description is ahead of the stream. Only their rows may have been misread.
 func (s *Stream) noteDoubts() {
 	doubted := map[string]bool{}
 	for _, t := range s.tables {
-		if t.unsettled || t.isOutdated() {
+		if t.isAheadOfStream || t.isOutdated() {
 			for _, name := range t.reached() {
 				doubted[name] = true
 			}
@@ -133,7 +133,7 @@ func (s *Stream) confirm(ctx context.Context) error {
 		t.confirmed.to = to
 		if !t.equal(now) {
 			t.outdatedBy = to
-			s.settleAt = later(s.settleAt, to)
+			s.schemaCaughtUpAt = later(s.schemaCaughtUpAt, to)
 		}
 	}
 	s.unconfirmed = unconfirmed{logEnd: to}

@@ -89,7 +89,7 @@ func (s *Stream) handle(ctx context.Context, e *replication.BinlogEvent) error {
 	if s.failed = s.confirmIfDue(ctx); s.failed != nil {
 		return s.failed
 	}
-	if s.failed = s.settle(ctx); s.failed != nil {
+	if s.failed = s.finishSchemaCatchUp(ctx); s.failed != nil {
 		return s.failed
 	}
 	s.renewSnapshots(ctx)
@@ -126,15 +126,15 @@ func (s *Stream) reach() {
 	}
 
 	s.batch.Doubted = s.doubted
-	unsettled := s.settleAt != Offset{}
+	isAheadOfStream := s.schemaCaughtUpAt != Offset{}
 	confirmed := s.offset
 	// Rows of an unconfirmed table may have been decoded into the wrong keys. The offset stands still, so that no barrier passes them.
 	if len(s.unconfirmed.tables) > 0 {
 		confirmed = s.batch.Offset
 	}
-	if s.batch.Offset != confirmed || s.batch.Unsettled != unsettled || s.batch.Urgent {
+	if s.batch.Offset != confirmed || s.batch.Unsettled != isAheadOfStream || s.batch.Urgent {
 		s.batch.Offset = confirmed
-		s.batch.Unsettled = unsettled
+		s.batch.Unsettled = isAheadOfStream
 		signal(s.ready)
 	}
 }

@@ -45,10 +45,10 @@ var (
 // past has snapshots from which a stream learns which rows a parent had when it was changed. A snapshot lacks the rows that
 // were written after it, so these are remembered from the log. It belongs to the goroutine of [Stream.Read].
 type past struct {
-	edges     map[tableName]string // see plan.edges
-	snapshots []*snapshot          // oldest first
-	due       time.Time            // of the next one, unless the last one holds locks
-	rested    time.Time            // none is taken before
+	cascadeSignatures map[tableName]string // see plan.cascadeSignatures
+	snapshots         []*snapshot          // oldest first
+	due               time.Time            // of the next one, unless the last one holds locks
+	rested            time.Time            // none is taken before
 
 	// A new snapshot must see all rows that were read from the log before it, because it will not remember them.
 	unseen  bool    // there may be such rows that are not visible yet
@@ -88,7 +88,7 @@ type recentIndex struct {
 // the rows of a transaction. A failure only means that cascades cause reconciliations until a later attempt succeeds.
 func (s *Stream) renewSnapshots(ctx context.Context) {
 	p := &s.past
-	if len(p.edges) == 0 {
+	if len(p.cascadeSignatures) == 0 {
 		return
 	}
 	s.endUnneeded(ctx)
@@ -160,13 +160,13 @@ func (s *Stream) takeOver(ended *Stream) {
 	ended.Close()
 }
 
-// follow takes the edges of a new plan. The snapshots have not remembered the rows that a changed edge needs, so they go on
+// follow takes the cascades of a new plan. The snapshots have not remembered the rows that a changed cascade needs, so they go on
 // serving only the other tables.
 func (p *past) follow(next *plan) {
-	edges := next.edges()
+	cascadeSignatures := next.cascadeSignatures()
 	kept := 0
-	for name, text := range edges {
-		if p.edges[name] == text {
+	for name, text := range cascadeSignatures {
+		if p.cascadeSignatures[name] == text {
 			kept++
 			continue
 		}
@@ -174,7 +174,7 @@ func (p *past) follow(next *plan) {
 		p.hurry()
 	}
 
-	p.edges = edges
+	p.cascadeSignatures = cascadeSignatures
 	if kept == 0 {
 		p.restart()
 	}
@@ -374,7 +374,7 @@ func (s *snapshot) lose(table tableName) {
 
 // children calls take with each row that may refer to one of some values, until take returns false. limit is the number of rows
 // after which take certainly does. The snapshot must be dropped after any error of its own.
-func (s *snapshot) children(ctx context.Context, e *edge, values []version, limit int, take func(version) bool) error {
+func (s *snapshot) children(ctx context.Context, e *cascadingKey, values []version, limit int, take func(version) bool) error {
 	recent := s.recentOf(e.child.name)
 	switch {
 	case recent.lacking:
@@ -428,7 +428,7 @@ func (s *snapshot) find(ctx context.Context, lookup mysql.Lookup, take func(vers
 }
 
 // referringTo returns lists of rows among which are all that refer to one of some values.
-func (r *recentRows) referringTo(e *edge, values []version) [][]version {
+func (r *recentRows) referringTo(e *cascadingKey, values []version) [][]version {
 	buckets := r.index(e).buckets
 	lists := [][]version{buckets[anyValue]}
 	for _, v := range values {
@@ -441,7 +441,7 @@ func (r *recentRows) referringTo(e *edge, values []version) [][]version {
 	return lists
 }
 
-func (r *recentRows) index(e *edge) *recentIndex {
+func (r *recentRows) index(e *cascadingKey) *recentIndex {
 	name := strings.Join(e.columns, "\x00")
 	if r.indexes[name] == nil {
 		r.indexes[name] = &recentIndex{buckets: map[string][]version{}}

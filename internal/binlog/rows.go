@@ -224,7 +224,7 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 			return err
 		}
 
-		s.offerWitness(l, deleted, update)
+		s.considerWitness(l, deleted, update)
 		for i := range l.keys {
 			k := &l.keys[i]
 			if update && l.changesOnly(k.ignored, partialJSON) {

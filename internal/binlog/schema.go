@@ -37,14 +37,14 @@ type shape struct {
 	versioned bool
 	rowEnd    int // the index of that time in a row of the log
 
-	describedBy Offset            // it reflects no statement that is logged from here on
-	certain     map[string]column // those columns that are known to be as they were before such statements
-	former      []foreignKey      // that the table had before them, and may have kept for a while
-	decoded     bool              // rows were read by the places that it gives the columns
-	inserted    []string          // the columns that such statements have added, and whose places have shown that they moved no key column
-	unsettled   bool              // it follows DDL, and the stream has yet to pass describedBy
-	original    *original         // nil if it is unknown, or no longer needed
-	remembered  []string          // the columns before them, or as a mapping knows them; nil once a statement may have moved a key
+	describedBy     Offset            // it reflects no statement that is logged from here on
+	certain         map[string]column // those columns that are known to be as they were before such statements
+	former          []foreignKey      // that the table had before them, and may have kept for a while
+	decoded         bool              // rows were read by the places that it gives the columns
+	inserted        []string          // the columns that such statements have added, and whose places have shown that they moved no key column
+	isAheadOfStream bool              // it follows DDL, and the stream has yet to pass describedBy
+	original        *original         // nil if it is unknown, or no longer needed
+	remembered      []string          // the columns before them, or as a mapping knows them; nil once a statement may have moved a key
 
 	hasSmallBounds bool // the server has said that no range partition ends at 2^63 or above
 	mayHaveShrunk  bool // a statement of the burst has reorganized ranges, whose former bounds are unknown
@@ -141,9 +141,9 @@ type watched struct {
 	images    imageReaders
 	confirmed confirmation
 
-	children []*edge  // the foreign keys that refer to it and matter
-	isChild  bool     // it has such a foreign key itself
-	tracked  []string // the columns that are needed to follow them, in alphabetical order
+	children []*cascadingKey // the foreign keys that refer to it and matter
+	isChild  bool            // it has such a foreign key itself
+	tracked  []string        // the columns that are needed to follow them, in alphabetical order
 }
 
 // followed is a mapping with the columns of its key.
@@ -219,7 +219,7 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 			return err
 		}
 
-		if t.describedBy == (Offset{}) && !t.unsettled && t.remembered == nil {
+		if t.describedBy == (Offset{}) && !t.isAheadOfStream && t.remembered == nil {
 			t.remembered = ownNames(rule.TableColumns())
 		}
 
@@ -312,7 +312,7 @@ func (p *plan) addParents(ctx context.Context, name string, child *watched, keys
 		if err != nil {
 			return err
 		}
-		p.addEdge(child, k, deletes)
+		p.addCascadingKey(child, k, deletes)
 
 		if parent.cascades[name] == nil {
 			parent.cascades[name] = &cascade{}

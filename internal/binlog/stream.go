@@ -199,18 +199,18 @@ type Stream struct {
 	found    changes // not yet in the batch
 	failed   error   // of a query, which has ended the reading
 
-	tables       map[tableName]*watched
-	imaged       map[string]bool    // the mappings whose keys may come with images
-	shards       map[string]members // by mapping
-	dependencies map[string]Dependencies
-	reshaped     []string // not yet in the batch
-	settleAt     Offset   // see Stream.settle; zero if nothing waits for that
-	doubted      []string // the mappings whose rows may have been misread
-	knownEnd     Offset   // of the log, at the last description
-	visibleTo    Offset   // all earlier commits are visible; only known without GTIDs
-	unconfirmed  unconfirmed
-	early        earlyShapes
-	past         past
+	tables           map[tableName]*watched
+	imaged           map[string]bool    // the mappings whose keys may come with images
+	shards           map[string]members // by mapping
+	dependencies     map[string]Dependencies
+	reshaped         []string // not yet in the batch
+	schemaCaughtUpAt Offset   // see Stream.settle; zero if nothing waits for that
+	doubted          []string // the mappings whose rows may have been misread
+	knownEnd         Offset   // of the log, at the last description
+	visibleTo        Offset   // all earlier commits are visible; only known without GTIDs
+	unconfirmed      unconfirmed
+	early            earlyShapes
+	past             past
 
 	mu       sync.Mutex
 	batch    Batch // without Position and the GTIDs of commits, which Take prints
@@ -271,7 +271,7 @@ func (s *Server) Follow(ctx context.Context, h Head, r Request) (*Stream, error)
 	}
 
 	stream.publishPlan()
-	stream.batch.Unsettled = stream.settleAt != Offset{}
+	stream.batch.Unsettled = stream.schemaCaughtUpAt != Offset{}
 	stream.batch.Doubted = stream.doubted
 	r.Schema.Advance(stream.batch)
 	return stream, nil

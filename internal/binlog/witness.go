@@ -32,8 +32,8 @@ type witness struct {
 	value  *mapping.Cell // of the selected column, if the row was updated
 }
 
-// offerWitness makes the present row the witness of its transaction, if it is its first change and can be recognized.
-func (s *Stream) offerWitness(l *layout, deleted, updated bool) {
+// considerWitness makes the present row the witness of its transaction, if it is its first change and can be recognized.
+func (s *Stream) considerWitness(l *layout, deleted, updated bool) {
 	t := &s.current
 	// A later change may restore the value from before the transaction. A read would then match while the commit is still invisible.
 	first := !t.changed

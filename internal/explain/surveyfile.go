@@ -160,8 +160,8 @@ func (f *surveyFile) writeEntry(table SurveyedTable) {
 func (f *surveyFile) writeOtherPrefixes() {
 	keys := map[string]uint64{}
 	for _, x := range f.Uncovered {
-		isOffered := slices.ContainsFunc(f.Templates, func(t api.SurveyedTemplate) bool { return t.Prefix && t.Template == x.Prefix })
-		if x.Prefix != "" && x.Database == f.Database && !isOffered {
+		isProposed := slices.ContainsFunc(f.Templates, func(t api.SurveyedTemplate) bool { return t.Prefix && t.Template == x.Prefix })
+		if x.Prefix != "" && x.Database == f.Database && !isProposed {
 			keys[x.Prefix] += x.Keys
 		}
 	}

@@ -39,11 +39,11 @@ func withCatalog[T any](p *present, f func(*work) (T, error)) (T, error) {
 	w := p.use()
 	defer w.done()
 	out, err := f(w)
-	return out, edgeError(err)
+	return out, apiErrorOf(err)
 }
 
-// edgeError returns the error of package httpapi for one of package catalog.
-func edgeError(err error) error {
+// apiErrorOf returns the error of package httpapi for one of package catalog.
+func apiErrorOf(err error) error {
 	if invalid, ok := errors.AsType[*mapping.InvalidError](err); ok {
 		out := &httpapi.InvalidError{}
 		for _, f := range invalid.Faults {
@@ -106,7 +106,7 @@ func (p *present) Look(ctx context.Context, m fsm.Mapping, key string) (api.KeyC
 
 func (p *present) Reconciliation(ctx context.Context, m fsm.Mapping, asked httpapi.ReconciliationAsked) (from, to string, err error) {
 	from, to, err = p.Load().mappings.Reconciliation(ctx, m, catalog.ReconciliationAsked(asked)) // it asks no server
-	return from, to, edgeError(err)
+	return from, to, apiErrorOf(err)
 }
 
 func (p *present) PlanCache(ctx context.Context, name string, r api.CacheRequest, permit func(string) error) (api.CachePlan, error) {

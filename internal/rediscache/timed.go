@@ -16,10 +16,10 @@ const timedEpochID = "timed"
 func (b *Batch) HasTimedEpochs() bool { return b.layout.owner != nil }
 
 // EnterTimedEpoch makes a batch of a Redis Cluster belong to an epoch if no stray write can arrive any more. The caller promises that the
-// Begin of each stray write was before strayBefore. The zero time means that it cannot promise that.
-func (b *Batch) EnterTimedEpoch(strayBefore time.Time) {
-	since := strayBefore.Add(guardPerDeadline * b.target.config.Deadline)
-	hasBegun := !strayBefore.IsZero() && time.Now().After(since)
+// Begin of each stray write was before lateWritesBegunBefore. The zero time means that it cannot promise that.
+func (b *Batch) EnterTimedEpoch(lateWritesBegunBefore time.Time) {
+	since := lateWritesBegunBefore.Add(guardPerDeadline * b.target.config.Deadline)
+	hasBegun := !lateWritesBegunBefore.IsZero() && time.Now().After(since)
 	b.target.epochs.awaited.Store(!hasBegun)
 	if hasBegun {
 		b.timed = epoch{id: timedEpochID, since: since}

@@ -58,13 +58,13 @@ func SurveyDeclared(ctx context.Context, subject Subject, caches []*Declared, pr
 		tables = append(tables, keys.table.name)
 	}
 
-	uncovered := newCensus(tables, nil)
+	uncovered := newKeyCounts(tables, nil)
 	result, err := sortDeclaredKeys(ctx, subject, all, uncovered, progress)
 	if err != nil {
 		return Inventory{}, err
 	}
 
-	p := &proposer{census: uncovered, database: result.Database, listedAs: map[string]string{}}
+	p := &proposer{keyCounts: uncovered, database: result.Database, listedAs: map[string]string{}}
 	result.Uncovered = p.listAll()
 	inventory := Inventory{Survey: result, known: uncovered.known, listedAs: p.listedAs}
 	for _, keys := range all {
@@ -95,8 +95,8 @@ func openDeclared(ctx context.Context, target *rediscache.Target, cache *Declare
 	return keys, nil
 }
 
-// sortDeclaredKeys scans the target, and gives each key to its templates or else to the census.
-func sortDeclaredKeys(ctx context.Context, subject Subject, all []*declaredKeys, uncovered *census, progress func(api.Survey)) (api.Survey, error) {
+// sortDeclaredKeys scans the target, and gives each key to its templates or else counts it by its form.
+func sortDeclaredKeys(ctx context.Context, subject Subject, all []*declaredKeys, uncovered *keyCounts, progress func(api.Survey)) (api.Survey, error) {
 	databases, err := subject.Target.Databases(ctx)
 	if err != nil {
 		return api.Survey{}, &TargetError{err}
@@ -141,9 +141,9 @@ func (d *declaredKeys) add(ctx context.Context, key string) bool {
 	return true
 }
 
-// listAll returns the most frequent forms of all keys in the census.
+// listAll returns the most frequent forms of all counted keys.
 func (p *proposer) listAll() (listed []api.UncoveredKeys) {
-	byForm, _ := p.byForm(p.census.shapes.ranked())
+	byForm, _ := p.byForm(p.keyCounts.shapes.ranked())
 	for _, form := range byForm.ranked() {
 		listed = append(listed, api.UncoveredKeys{Form: form.name, Database: p.database, Keys: form.keys, Related: form.related})
 	}

@@ -31,35 +31,35 @@ var (
 	signInValue = regexp.MustCompile(`cookie"|csrf|_token"|session_?id|_auth_user`)
 )
 
-// offerPrefixes proposes the prefix of each group of hashed keys for the tables that they seem to be about. It returns the
+// proposeHashedPrefixes proposes the prefix of each group of hashed keys for the tables that they seem to be about. It returns the
 // prefix of each of the shapes that has one.
-func (p *proposer) offerPrefixes(ctx context.Context, target *rediscache.Target, shapes []*group) (map[*group]string, error) {
-	offered := map[*group]string{}
+func (p *proposer) proposeHashedPrefixes(ctx context.Context, target *rediscache.Target, shapes []*group) (map[*group]string, error) {
+	prefixByShape := map[*group]string{}
 	var tried []string
 	for _, shape := range shapes {
 		prefix, _, _ := strings.Cut(p.listedAs[shape.name], "*")
-		isNew := offered[shape] == "" && !slices.Contains(tried, prefix)
+		isNew := prefixByShape[shape] == "" && !slices.Contains(tried, prefix)
 		if !isNew || !digest.MatchString(shape.samples[0]) || letters(prefix) == "" || len(tried) == hashedPrefixesMax {
 			continue
 		}
 
 		tried = append(tried, prefix)
-		under := slices.DeleteFunc(p.census.shapes.ranked(), func(g *group) bool { return !strings.HasPrefix(g.samples[0], prefix) })
-		isSafe, err := p.offerPrefix(ctx, target, prefix, under)
+		under := slices.DeleteFunc(p.keyCounts.shapes.ranked(), func(g *group) bool { return !strings.HasPrefix(g.samples[0], prefix) })
+		isSafe, err := p.proposeHashedPrefix(ctx, target, prefix, under)
 		if err != nil {
 			return nil, err
 		}
 		for _, g := range under {
 			if isSafe {
-				offered[g] = prefix
+				prefixByShape[g] = prefix
 			}
 		}
 	}
-	return offered, nil
+	return prefixByShape, nil
 }
 
-// offerPrefix reports whether all keys under a prefix seem to be a cache that no template covers, and proposes it then.
-func (p *proposer) offerPrefix(ctx context.Context, target *rediscache.Target, prefix string, under []*group) (bool, error) {
+// proposeHashedPrefix reports whether all keys under a prefix seem to be a cache that no template covers, and proposes it then.
+func (p *proposer) proposeHashedPrefix(ctx context.Context, target *rediscache.Target, prefix string, under []*group) (bool, error) {
 	all := &group{name: prefix + hole}
 	for i, shape := range under {
 		if isPrecious(shape.name) || secret.InTemplate(shape.name) || hasWord(shape.name, signInKey) || p.covered(shape) {

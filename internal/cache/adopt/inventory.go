@@ -31,7 +31,7 @@ func Survey(ctx context.Context, subject Subject, progress func(api.Survey)) (In
 		}
 		if result.Done {
 			findings, err := x.own.findings(ctx, x.Target)
-			return Inventory{Survey: result, Findings: findings, known: x.own.census.known, listedAs: x.own.listedAs}, err
+			return Inventory{Survey: result, Findings: findings, known: x.own.keyCounts.known, listedAs: x.own.listedAs}, err
 		}
 		progress(result)
 	}
@@ -92,7 +92,7 @@ func (x proposal) isCloserThan(other proposal) bool {
 // weighListed finds out what the keys of a preset's template hold.
 func (p *proposer) weighListed(ctx context.Context, target *rediscache.Target, x *proposal) error {
 	s := &sample{group: &group{}, target: target}
-	for _, shape := range p.census.shapes.ranked() {
+	for _, shape := range p.keyCounts.shapes.ranked() {
 		for _, key := range shape.samples {
 			if x.covers(key) {
 				s.add(key)
@@ -117,7 +117,7 @@ func (p *proposer) weighListed(ctx context.Context, target *rediscache.Target, x
 // token, or all their rows are gone. No cache can remove them, but they can be compared. It returns nil for any other keys, and for
 // keys with a further varying part, which may be a version that has retired them.
 func (p *proposer) tryUnderivable(ctx context.Context, s *sample) (*proposal, error) {
-	if !s.related || strings.Count(s.shown(p.census.known), "*") > 1 {
+	if !s.related || strings.Count(s.shown(p.keyCounts.known), "*") > 1 {
 		return nil, nil
 	}
 	if err := s.read(ctx); err != nil {
@@ -130,7 +130,7 @@ func (p *proposer) tryUnderivable(ctx context.Context, s *sample) (*proposal, er
 	}
 
 	t := tiers[0][0]
-	known, listedAs := p.census.known, p.listedAs
+	known, listedAs := p.keyCounts.known, p.listedAs
 	x := &proposal{SurveyedTemplate: p.describe(t, listedAs[s.name], s.group, s.values), table: t, form: s.name, reader: t.reader(anyKey)}
 	x.covers = func(key string) bool { return listedAs[known.shapeOf(key)] == x.Template }
 	place := s.placesOf(t)[0]

@@ -23,7 +23,7 @@ var versionKey = regexp.MustCompile(`(?i)(last_?changed|version|generation)$`)
 
 // finish proposes the keys that stand for a whole table and the prefixes of query caches. It returns what stays uncovered.
 func (p *proposer) finish(ctx context.Context, target *rediscache.Target, taken func(key string) bool) ([]api.UncoveredKeys, error) {
-	shapes := p.census.shapes.ranked()
+	shapes := p.keyCounts.shapes.ranked()
 	left, err := p.trySingleKeys(ctx, target, shapes)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (p *proposer) finish(ctx context.Context, target *rediscache.Target, taken 
 	if err != nil {
 		return nil, err
 	}
-	for _, g := range p.census.java.ranked() {
+	for _, g := range p.keyCounts.java.ranked() {
 		left = append(left, api.UncoveredKeys{Form: g.name + "*", Database: p.database, Keys: g.keys, Related: true, Reason: api.UncoveredJava})
 	}
 	shapes = slices.DeleteFunc(shapes, func(shape *group) bool { return p.covered(shape) || taken(shape.samples[0]) })
@@ -45,10 +45,10 @@ func (p *proposer) byForm(shapes []*group) (byForm groups, commonest map[string]
 	byForm = groups{}
 	commonest = map[string]*group{}
 	for _, shape := range shapes {
-		form := p.census.publicForm(shape)
+		form := p.keyCounts.publicForm(shape)
 		p.listedAs[shape.name] = form
 		if byForm[form] == nil {
-			byForm[form] = &group{name: form, related: p.census.namesTable(form)}
+			byForm[form] = &group{name: form, related: p.keyCounts.namesTable(form)}
 			commonest[form] = shape
 		}
 		byForm[form].keys += shape.keys
@@ -62,13 +62,13 @@ func (p *proposer) list(ctx context.Context, target *rediscache.Target, shapes [
 	room := map[bool]int{true: uncoveredMax * min(len(p.tables), uncoveredMax), false: uncoveredMax}
 	for _, form := range byForm.ranked() {
 		shape := commonest[form.name]
-		isStray := form.keys == 1 && !form.related && !digest.MatchString(shape.samples[0])
-		if !isStray && room[form.related] > 0 {
+		isOutlier := form.keys == 1 && !form.related && !digest.MatchString(shape.samples[0])
+		if !isOutlier && room[form.related] > 0 {
 			room[form.related]--
 			p.listed = append(p.listed, shape)
 		}
 	}
-	prefixes, err := p.offerPrefixes(ctx, target, p.listed)
+	prefixes, err := p.proposeHashedPrefixes(ctx, target, p.listed)
 	for _, shape := range p.listed {
 		listed = append(listed, p.uncovered(shape, byForm[p.listedAs[shape.name]], prefixes[shape]))
 	}
@@ -96,7 +96,7 @@ func (p *proposer) uncovered(shape, form *group, prefix string) api.UncoveredKey
 // trySingleKeys looks at the keys that name a table and have no varying part. It returns those that fit a template, but
 // have no row.
 func (p *proposer) trySingleKeys(ctx context.Context, target *rediscache.Target, shapes []*group) (rowless []api.UncoveredKeys, err error) {
-	singles := slices.DeleteFunc(slices.Clone(shapes), func(g *group) bool { return g.keys > 1 || !g.related || g.shown(p.census.known) != g.samples[0] })
+	singles := slices.DeleteFunc(slices.Clone(shapes), func(g *group) bool { return g.keys > 1 || !g.related || g.shown(p.keyCounts.known) != g.samples[0] })
 	for _, shape := range singles[:min(len(singles), singleKeysMax)] {
 		template, explained, err := p.explain(ctx, shape.samples[0])
 		if err != nil {
@@ -169,11 +169,11 @@ func (p *proposer) tryWholeTables(ctx context.Context, target *rediscache.Target
 		if !isEvident {
 			continue
 		}
-		if p.census.publicForm(shape) != key && found.Holds != api.HoldsRows { // a part of it may be a login name or a secret
+		if p.keyCounts.publicForm(shape) != key && found.Holds != api.HoldsRows { // a part of it may be a login name or a secret
 			continue
 		}
 
-		if p.census.hasSiblings(key, t) {
+		if p.keyCounts.hasSiblings(key, t) {
 			found.doubt(api.DoubtSiblings, "Other keys differ from this one in only one part, which may be a value of a column.")
 		}
 		found.covers = func(other string) bool { return other == key }
@@ -187,7 +187,7 @@ func (p *proposer) tryWholeTables(ctx context.Context, target *rediscache.Target
 
 // proposePrefixes proposes the prefix of each query cache for the tables that it reads. It returns the queries of other tables.
 func (p *proposer) proposePrefixes(ctx context.Context, target *rediscache.Target) (others []api.UncoveredKeys, err error) {
-	queries := p.census.queries.ranked()
+	queries := p.keyCounts.queries.ranked()
 	for _, g := range queries[:min(len(queries), singleKeysMax)] {
 		prefix, name, _ := strings.Cut(g.name, hole)
 		at := slices.IndexFunc(p.tables, func(t *table) bool { return t.name == name })

@@ -179,7 +179,7 @@ func (p *proposer) proposeListed(t *table, listed api.SurveyedTemplate) {
 		tuple, parses := m.Parse(key)
 		return parses && !m.Spills(tuple)
 	}
-	for _, shape := range p.census.shapes {
+	for _, shape := range p.keyCounts.shapes {
 		if own := count(shape.samples, found.covers); own > 0 {
 			found.Keys += shape.keys * uint64(own) / uint64(len(shape.samples))
 		}

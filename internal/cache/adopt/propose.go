@@ -55,11 +55,11 @@ func (x proposal) fitsTemplate(key string) bool {
 	return fits
 }
 
-// proposer turns the census of one database into proposals.
+// proposer turns the key counts of one database into proposals.
 type proposer struct {
-	tables   []*table
-	census   *census
-	database int
+	tables    []*table
+	keyCounts *keyCounts
+	database  int
 
 	untried     []*group
 	trial       trial
@@ -83,8 +83,8 @@ type trial struct {
 	found  []proposal // at most one for each table
 }
 
-func newProposer(tables []*table, c *census, database int) *proposer {
-	return &proposer{tables: tables, census: c, database: database, untried: slices.Concat(c.randomForms(), c.rankedForms()), trials: map[*table]int{},
+func newProposer(tables []*table, c *keyCounts, database int) *proposer {
+	return &proposer{tables: tables, keyCounts: c, database: database, untried: slices.Concat(c.randomForms(), c.rankedForms()), trials: map[*table]int{},
 		unlike: map[string]bool{}, listedAs: map[string]string{}}
 }
 
@@ -123,7 +123,7 @@ func (p *proposer) next(ctx context.Context, target *rediscache.Target) (bool, e
 // sys_dict_data, which it does not name.
 func (p *proposer) preview(ctx context.Context) error {
 	s := p.trial.form
-	shape := p.census.known.shapeOf(s.samples[0])
+	shape := p.keyCounts.known.shapeOf(s.samples[0])
 	if p.previews == previewsMax || p.unlike[shape] {
 		return nil
 	}
@@ -187,7 +187,7 @@ func (p *proposer) unlessOnly(ctx context.Context, t *table, err error) error {
 func (p *proposer) isWorthTrying(form *group) bool {
 	before, after, _ := strings.Cut(form.name, hole)
 	// The 1 in Django's :1:products:all is no id, and the end of user:7:code:4711 is no part of a template.
-	if form.keys == 1 && (strings.ContainsFunc(after, isDigit) || !p.census.namesTable(before)) {
+	if form.keys == 1 && (strings.ContainsFunc(after, isDigit) || !p.keyCounts.namesTable(before)) {
 		return false
 	}
 	return !p.covered(form)
@@ -407,7 +407,7 @@ func (t *table) lookupsFor(form string) [][]string {
 }
 
 func (p *proposer) describe(t *table, template string, g *group, values []mapping.Actual) api.SurveyedTemplate {
-	out := api.SurveyedTemplate{Template: template, Table: t.fullName(), Database: p.database, Keys: g.keys, Example: p.census.known.masked(g.samples[0]),
+	out := api.SurveyedTemplate{Template: template, Table: t.fullName(), Database: p.database, Keys: g.keys, Example: p.keyCounts.known.masked(g.samples[0]),
 		Evidence: api.EvidenceKey, Sampled: len(values)}
 
 	var formats []string

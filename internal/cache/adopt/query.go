@@ -42,7 +42,7 @@ func queryPrefix(key string) string {
 }
 
 // addQuery counts a key for each table that it reads, and reports whether it is a query.
-func (c *census) addQuery(key string) bool {
+func (c *keyCounts) addQuery(key string) bool {
 	prefix := queryPrefix(key)
 	if prefix == "" {
 		return false

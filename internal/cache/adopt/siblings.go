@@ -14,7 +14,7 @@ import (
 const fixedSiblingsMax = 3
 
 // hasSiblings reports whether other keys differ from a key in only one part, which is not the name of its table.
-func (c *census) hasSiblings(key string, t *table) bool {
+func (c *keyCounts) hasSiblings(key string, t *table) bool {
 	return slices.ContainsFunc(formsOf(key), func(form string) bool {
 		before, after, _ := strings.Cut(form, hole)
 		part := key[len(before) : len(key)-len(after)]
@@ -24,7 +24,7 @@ func (c *census) hasSiblings(key string, t *table) bool {
 }
 
 // publicForm returns a shape for people. It ends with a star where the rest may be a secret or a person's name.
-func (c *census) publicForm(shape *group) string {
+func (c *keyCounts) publicForm(shape *group) string {
 	shown := shape.shown(c.known)
 	segments := runs(shown, inSegment)
 	for i, s := range segments {
@@ -44,7 +44,7 @@ func (c *census) publicForm(shape *group) string {
 }
 
 // knownBeginning returns a segment up to the last word before its first star that is a known name or speaks of a sign-in.
-func (c *census) knownBeginning(segment string) (beginning string) {
+func (c *keyCounts) knownBeginning(segment string) (beginning string) {
 	fixed, _, _ := strings.Cut(segment, "*")
 	for _, w := range runs(fixed, inWord) {
 		if word := fixed[w.from:w.to]; c.known[word] || secret.InTemplate(word) {
@@ -58,7 +58,7 @@ func (c *census) knownBeginning(segment string) (beginning string) {
 }
 
 // variesInWords reports whether many keys have something else than a number in the hole of a form.
-func (c *census) variesInWords(form string) bool {
+func (c *keyCounts) variesInWords(form string) bool {
 	g := c.forms[form]
 	return g != nil && count(g.samples, func(key string) bool { return letters(key) != letters(form) }) > fixedSiblingsMax
 }

@@ -56,9 +56,9 @@ type survey struct {
 	tables    []*table
 	databases []rediscache.Database // that are not finished
 	cursor    uint64
-	examined  uint64    // keys of the present database
-	census    *census   // of the present database
-	proposer  *proposer // nil while that is scanned
+	examined  uint64     // keys of the present database
+	keyCounts *keyCounts // of the present database
+	proposer  *proposer  // nil while that is scanned
 
 	own *proposer // for the target's database
 }
@@ -160,15 +160,15 @@ func (x *survey) advance(ctx context.Context, deadline time.Time) error {
 }
 
 func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline time.Time) error {
-	if x.census == nil {
+	if x.keyCounts == nil {
 		var names []string
 		for _, t := range x.tables {
 			names = append(names, t.name)
 		}
-		x.census = newCensus(names, widthsOf(x.tables))
+		x.keyCounts = newKeyCounts(names, widthsOf(x.tables))
 		for _, t := range x.tables {
-			x.census.known.learn(t.source.Database())
-			x.census.known.learn(slices.Concat(t.lookups...)...)
+			x.keyCounts.known.learn(t.source.Database())
+			x.keyCounts.known.learn(slices.Concat(t.lookups...)...)
 		}
 	}
 
@@ -176,7 +176,7 @@ func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline t
 	scanner := &rediscache.Scanner{Target: target, Pattern: "*", PerSecond: cmp.Or(x.KeysPerSecond, keysPerSecond), Cursor: x.cursor}
 	cursor, ended, err := scanWith(ctx, scanner, deadline, func(keys []string) bool {
 		for _, key := range keys {
-			x.census.add(key)
+			x.keyCounts.add(key)
 		}
 		x.examined += uint64(len(keys))
 		x.result.Examined += uint64(len(keys))
@@ -192,7 +192,7 @@ func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline t
 	}
 
 	x.result.Partial = x.result.Partial || (!ended && x.databases[0].Number == x.result.Database)
-	x.proposer = newProposer(x.tables, x.census, x.databases[0].Number)
+	x.proposer = newProposer(x.tables, x.keyCounts, x.databases[0].Number)
 	presets, err := x.proposer.tryPresets(ctx)
 	for _, found := range presets {
 		if !slices.ContainsFunc(x.result.Presets, func(other api.SurveyedPreset) bool { return other.Name == found.Name }) {
@@ -241,7 +241,7 @@ func (x *survey) nextDatabase() {
 	x.databases = x.databases[1:]
 	x.cursor = 0
 	x.examined = 0
-	x.census = nil
+	x.keyCounts = nil
 	x.proposer = nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 const (
 	stepFor    = time.Second // that one request works, apart from its last call to a server
-	surveysMax = 4           // further ones wait, because each has a census in memory and scans Redis
+	surveysMax = 4           // further ones wait, because each has its key counts in memory and scans Redis
 
 	surveyKeptFor  = 5 * time.Minute
 	abandonedAfter = 20 * time.Second // without a request, a survey gives its place to one that waits

@@ -38,7 +38,7 @@ func (p *proposer) widenAt(ctx context.Context, narrow *proposal, part span) (be
 		return nil, nil
 	}
 
-	joined, variants := p.census.joined(before + hole + after)
+	joined, variants := p.keyCounts.joined(before + hole + after)
 	s := &sample{group: joined, target: p.trial.form.target}
 	if err := s.read(ctx); err != nil {
 		return nil, err
@@ -108,9 +108,9 @@ func placeholdersOf(template string) (names []string) {
 	return names
 }
 
-// joined returns the group of a form that the census has not counted, with samples of as many narrower forms as possible. It also
+// joined returns the group of a form that was not counted, with samples of as many narrower forms as possible. It also
 // returns what each sample has in the holes.
-func (c *census) joined(form string) (all *group, parts [][]string) {
+func (c *keyCounts) joined(form string) (all *group, parts [][]string) {
 	all = &group{name: form, related: c.namesTable(form), joined: true}
 	prefix, _, _ := strings.Cut(form, hole)
 	pattern := patternOf(form)
@@ -128,13 +128,13 @@ func (c *census) joined(form string) (all *group, parts [][]string) {
 		}
 	}
 
-	for round := range samplesMax {
+	for sampleIndex := range samplesMax {
 		for _, g := range narrower {
-			if len(all.samples) == samplesMax || round >= len(g.samples) || slices.Contains(all.samples, g.samples[round]) {
+			if len(all.samples) == samplesMax || sampleIndex >= len(g.samples) || slices.Contains(all.samples, g.samples[sampleIndex]) {
 				continue
 			}
-			if found := pattern.FindStringSubmatch(g.samples[round]); found != nil {
-				all.samples = append(all.samples, g.samples[round])
+			if found := pattern.FindStringSubmatch(g.samples[sampleIndex]); found != nil {
+				all.samples = append(all.samples, g.samples[sampleIndex])
 				parts = append(parts, found[1:])
 			}
 		}
@@ -148,7 +148,7 @@ func patternOf(form string) *regexp.Regexp {
 }
 
 // randomForms returns forms for keys such as org:UUID:post:7. A part that looks random is never fixed, so they have no form to widen.
-func (c *census) randomForms() []*group {
+func (c *keyCounts) randomForms() []*group {
 	all := groups{}
 	for _, shape := range c.shapes.ranked() {
 		if shape.keys == 1 || !shape.related || !c.known.hasRandom(shape.samples[0]) {

@@ -17,9 +17,9 @@ type cachedRow struct {
 	result *Result
 }
 
-// settleByDigests compares the count and the digest of the values that some rows should have with those of their keys. If they are
+// matchByDigests compares the count and the digest of the values that some rows should have with those of their keys. If they are
 // the same, it sets the results. It returns the rows that must still be examined one by one, which are all of them otherwise.
-func (r *rules) settleByDigests(chunk []cachedRow) (unsettled []cachedRow) {
+func (r *rules) matchByDigests(chunk []cachedRow) (unmatched []cachedRow) {
 	if r.byMeaning || !r.mapping.NeedsRow() { // only the bytes that Quiesce writes can be predicted
 		return chunk
 	}
@@ -27,7 +27,7 @@ func (r *rules) settleByDigests(chunk []cachedRow) (unsettled []cachedRow) {
 	var table, cache mapping.Sum
 	for _, c := range chunk {
 		if !r.isUpToDigests(c) || !r.digest(c) {
-			unsettled = append(unsettled, c)
+			unmatched = append(unmatched, c)
 			continue
 		}
 		table.Merge(c.result.Expected)
@@ -37,7 +37,7 @@ func (r *rules) settleByDigests(chunk []cachedRow) (unsettled []cachedRow) {
 	if table != cache {
 		return chunk
 	}
-	return unsettled
+	return unmatched
 }
 
 // isUpToDigests reports whether a row's verdict depends only on its values. A digest does not show a wrong expiry, nor that a

@@ -69,9 +69,9 @@ func TestDigests_SettleRowsAsExaminingThemWould(t *testing.T) {
 				damages[random.IntN(len(damages))](chunk[random.IntN(5)], chunk[random.IntN(5)])
 			}
 
-			unsettled := comparer.settleByDigests(chunk)
-			if round%3 == 0 && len(unsettled) > 0 {
-				t.Fatalf("%s: %d rows of a correct chunk are examined, want none", name, len(unsettled))
+			unmatched := comparer.matchByDigests(chunk)
+			if round%3 == 0 && len(unmatched) > 0 {
+				t.Fatalf("%s: %d rows of a correct chunk are examined, want none", name, len(unmatched))
 			}
 
 			for _, c := range chunk {
@@ -82,7 +82,7 @@ func TestDigests_SettleRowsAsExaminingThemWould(t *testing.T) {
 					t.Fatalf("%s: the verdict and the digests disagree: %+v, %v", name, want, err)
 				}
 
-				isSettled := !slices.ContainsFunc(unsettled, func(u cachedRow) bool { return u.row == c.row })
+				isSettled := !slices.ContainsFunc(unmatched, func(u cachedRow) bool { return u.row == c.row })
 				if isSettled && !reflect.DeepEqual(*c.result, want) {
 					t.Fatalf("%s: the digests give %+v, want %+v", name, *c.result, want)
 				}

@@ -132,7 +132,7 @@ func (c *Comparer) Rows(ctx context.Context, rows []mapping.Row) ([]Result, erro
 
 	var differing []*Result
 	for chunk := range slices.Chunk(cached, chunkRows) {
-		for _, one := range c.settleByDigests(chunk) {
+		for _, one := range c.matchByDigests(chunk) {
 			if err := c.examineRow(ctx, one); err != nil {
 				return nil, err
 			}
@@ -152,7 +152,7 @@ func (c *Comparer) Rows(ctx context.Context, rows []mapping.Row) ([]Result, erro
 
 // examineRow compares one row with its keys, and sets its result.
 func (c *Comparer) examineRow(ctx context.Context, one cachedRow) error {
-	unchecked := c.claimUnchecked(one.row, one.keys, one.values)
+	unchecked := c.countUncheckedOnce(one.row, one.keys, one.values)
 	result, err := c.compareWithRoom(ctx, one.row, one.keys, one.values)
 	if err != nil {
 		return err

@@ -16,8 +16,8 @@ import (
 // ErrInternal means that the comparison has a bug.
 var ErrInternal = errors.New("internal")
 
-// claimsMax limits the keys that are remembered as removed. Further ones may be counted twice.
-const claimsMax = 1 << 20
+// countedKeysMax limits the keys that are remembered as removed. Further ones may be counted twice.
+const countedKeysMax = 1 << 20
 
 // Result is the comparison of a row with its keys.
 type Result struct {
@@ -93,13 +93,13 @@ type rules struct {
 	occasion      orphan.Occasion
 	valuesChanged bool // see Comparer.SetValuesChanged
 
-	seed    maphash.Seed
-	claimed map[uint64]struct{} // hashes of the keys that were counted for earlier rows
+	seed        maphash.Seed
+	countedKeys map[uint64]struct{} // hashes of the keys that were counted for earlier rows
 }
 
 func newRules(m *mapping.Mapping, fill bool, given *forms.Rules) rules {
 	byBytes := mapping.NewExaminer(m)
-	r := rules{examiner: byBytes, digests: byBytes, mapping: m, fill: fill, seed: maphash.MakeSeed(), claimed: map[uint64]struct{}{}}
+	r := rules{examiner: byBytes, digests: byBytes, mapping: m, fill: fill, seed: maphash.MakeSeed(), countedKeys: map[uint64]struct{}{}}
 	var spelling forms.Rules
 	if given != nil {
 		spelling = *given
@@ -225,9 +225,9 @@ func (r *rules) unverified(key string, row *mapping.Row, value mapping.Actual) m
 	return mapping.Stale
 }
 
-// claimUnchecked returns how many of a row's keys count as stale without a comparison. A key that many rows share is removed and
+// countUncheckedOnce returns how many of a row's keys count as stale without a comparison. A key that many rows share is removed and
 // counted once, so it makes those look absent that an earlier row has claimed.
-func (r *rules) claimUnchecked(row *mapping.Row, keys []string, values []mapping.Actual) (claimed uint64) {
+func (r *rules) countUncheckedOnce(row *mapping.Row, keys []string, values []mapping.Actual) (countedKeys uint64) {
 	if r.mapping.NeedsRow() {
 		return 0
 	}
@@ -242,16 +242,16 @@ func (r *rules) claimUnchecked(row *mapping.Row, keys []string, values []mapping
 		}
 
 		hash := maphash.String(r.seed, key)
-		if _, taken := r.claimed[hash]; taken {
+		if _, taken := r.countedKeys[hash]; taken {
 			values[i] = mapping.Actual{Type: mapping.TypeNone}
 			continue
 		}
-		claimed++
-		if shared && len(r.claimed) < claimsMax {
-			r.claimed[hash] = struct{}{}
+		countedKeys++
+		if shared && len(r.countedKeys) < countedKeysMax {
+			r.countedKeys[hash] = struct{}{}
 		}
 	}
-	return claimed
+	return countedKeys
 }
 
 // compareWithoutRow compares the keys of a row that does not exist.

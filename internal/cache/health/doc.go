@@ -20,7 +20,7 @@
 // The moment of the last barrier that has passed becomes the cache's watermark in Redis (watermark.go).
 //
 // [Task.Barrier] is for applications, which call it after each write. It sets quick barriers, which take the same steps but rely on
-// the regular checks of the servers and tables. Callers share them in rounds (round.go). A quick barrier gives up as soon as its
+// the regular checks of the servers and tables. Callers share them in batches (batcher.go). A quick barrier gives up as soon as its
 // cache cannot become current soon, and it is no evidence for the status or for a wait.
 //
 // # Invariants
@@ -41,7 +41,7 @@
 //
 // # Ownership
 //
-// Run has one goroutine for the barriers of the status, one for the rounds and one for the repairs. [Task.Wait] moves its own barrier.
+// Run has one goroutine for the barriers of the status, one for the batches and one for the repairs. [Task.Wait] moves its own barrier.
 // A new leader begins without any barrier passed, and without a memory of earlier starts.
 //
 // # Not here

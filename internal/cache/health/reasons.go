@@ -223,7 +223,7 @@ func (f *Facts) spotted() *finding {
 		return nil
 	case f.spottedOnlyForeign():
 		why := "a spot check has found keys without a row under this cache's key template; " + notOwned
-		return f.withReconciliation(different(api.CacheKeysDiffer, why, f.claimCommand()))
+		return f.withReconciliation(different(api.CacheKeysDiffer, why, f.ownPrefixCommand()))
 	}
 	return f.withReconciliation(different(api.CacheKeysDiffer, spottedWrong, f.repairCommand()))
 }
@@ -338,7 +338,7 @@ func (f *Facts) compared() *finding {
 		return unknown(api.CacheNeedsRepair, "its keys are being invalidated without a comparison", "")
 	case last.OrphansLeft > 0 && !f.Spec.OwnsPrefix && f.Spec.Mode != mapping.Invalidate:
 		why := fmt.Sprintf("Redis has %s without a row under this cache's key template; %s", text.Count(last.OrphansLeft, "key"), notOwned)
-		return different(api.CacheKeysDiffer, why, f.claimCommand())
+		return different(api.CacheKeysDiffer, why, f.ownPrefixCommand())
 	case unrepaired, last.OrphansLeft > 0:
 		wrong := text.Count(max(last.Different, last.OrphansLeft), "wrong key")
 		return different(api.CacheKeysDiffer, "the last comparison found "+wrong+" that it did not repair", f.repairCommand())
@@ -427,5 +427,5 @@ func (f *Facts) unspotted() *finding {
 // repairCommand returns the command that makes the cache right.
 func (f *Facts) repairCommand() string { return "quiesce cache repair " + f.Mapping.Name }
 
-// claimCommand returns the command that removes keys without a row from a cache that does not own its prefix yet.
-func (f *Facts) claimCommand() string { return f.addCommand() + " --owns-prefix" }
+// ownPrefixCommand returns the command that removes keys without a row from a cache that does not own its prefix yet.
+func (f *Facts) ownPrefixCommand() string { return f.addCommand() + " --owns-prefix" }

@@ -98,19 +98,19 @@ type Task struct {
 	Parts
 	Repairs     *Repairer
 	wakeRepairs chan struct{}
-	wakeRounds  chan struct{}
+	wakeBatcher chan struct{}
 	history     history
 	shards      sync.Map // mapping -> shardFacts
 	unkeyed     sync.Map // mapping -> unkeyedChange
 
 	mu      sync.Mutex           // taken within View, never around it
 	caches  map[string]*barriers // by mapping; nil while the task does not run
-	arrived []*caller            // for the next round
+	arrived []*caller            // for the next batch
 }
 
 // New returns a task, and starts nothing.
 func New(parts Parts) *Task {
-	t := &Task{Parts: parts, wakeRepairs: make(chan struct{}, 1), wakeRounds: make(chan struct{}, 1)}
+	t := &Task{Parts: parts, wakeRepairs: make(chan struct{}, 1), wakeBatcher: make(chan struct{}, 1)}
 	t.Repairs = &Repairer{Log: parts.Log, Logger: parts.Logger, Policy: DefaultPolicy(), Now: parts.Log.Now, Observe: t.observe,
 		CheckTable: parts.Tables.Check}
 	return t
@@ -122,16 +122,16 @@ func (t *Task) Name() string { return "health" }
 // Run moves the barriers and proposes repairs until ctx ends, and then returns nil.
 func (t *Task) Run(ctx context.Context) error {
 	t.locked(func(view) { t.caches = map[string]*barriers{} })
-	rounds := &rounds{Task: t}
+	barrierBatcher := &barrierBatcher{Task: t}
 	defer t.locked(func(view) {
 		t.caches = nil
-		rounds.dropCallers()
+		barrierBatcher.dropCallers()
 	})
 	t.Repairs.Forget()
 
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { rounds.serve(ctx) })
+	running.Go(func() { barrierBatcher.serve(ctx) })
 	running.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.Repairs.Look) })
 	running.Go(func() { leader.Every(ctx, repairEvery, nil, t.storeAges) })
 

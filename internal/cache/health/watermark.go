@@ -22,22 +22,22 @@ type Offers map[string]chan []Freshness
 
 // NewOffers returns the channels for some targets.
 func NewOffers(targets iter.Seq[string]) Offers {
-	offers := Offers{}
+	feeds := Offers{}
 	for target := range targets {
-		offers[target] = make(chan []Freshness, 1)
+		feeds[target] = make(chan []Freshness, 1)
 	}
-	return offers
+	return feeds
 }
 
 // replace takes back what was not received, and offers newer freshness. Only one goroutine may call it.
 func (o Offers) replace(byTarget map[string][]Freshness) {
-	for target, offer := range o {
+	for target, feed := range o {
 		select {
-		case <-offer:
+		case <-feed:
 		default:
 		}
 		if caches, used := byTarget[target]; used {
-			offer <- caches
+			feed <- caches
 		}
 	}
 }

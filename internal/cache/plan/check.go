@@ -57,7 +57,7 @@ func (d *checking) check(ctx context.Context) (err error) {
 		}
 	}
 
-	d.claimPrefix()
+	d.ownPrefixIfUnused()
 	if err := d.noteOrphans(ctx); err != nil {
 		return err
 	}

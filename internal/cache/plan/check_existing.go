@@ -128,8 +128,8 @@ func (d *checking) limitRemovals(found *api.ExistingKeys) error {
 	return nil
 }
 
-// claimPrefix makes a cache the owner of its keys' form, if Redis has no such key yet.
-func (d *checking) claimPrefix() {
+// ownPrefixIfUnused makes a cache the owner of its keys' form, if Redis has no such key yet.
+func (d *checking) ownPrefixIfUnused() {
 	if d.ownsPrefix != nil || d.spec.SharesPrefix || d.sameKeys() || d.adopt || d.schemaOnly {
 		return
 	}

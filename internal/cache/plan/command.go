@@ -122,10 +122,10 @@ func leaveToFill(next *fsm.Succession, now mapping.Spec) {
 // mayHaveOrphans reports whether the fill of an existing cache should also look for keys without a row. That is a scan of all
 // keys in Redis, so without a reason it is left to the spot checks.
 func mayHaveOrphans(old fsm.Mapping, now mapping.Spec) bool {
-	claims := now.OwnsPrefix && !mapping.SpecOf(old.Spec).OwnsPrefix
+	beginsToOwnPrefix := now.OwnsPrefix && !mapping.SpecOf(old.Spec).OwnsPrefix
 	c := old.Compared
 	mayHaveLeftOrphans := c != nil && (c.OrphansLeft > 0 || c.OrphansUnseen)
-	return claims || old.Changed != "" || old.Miss != nil || old.Spotted != nil || mayHaveLeftOrphans
+	return beginsToOwnPrefix || old.Changed != "" || old.Miss != nil || old.Spotted != nil || mayHaveLeftOrphans
 }
 
 // schedule returns the daily reconciliation of a new cache. An existing schedule changes only with owns_prefix.

@@ -98,8 +98,8 @@ func (d *draft) planExclusions(tables []valueTable) {
 	})
 	d.plan.Excluded = slices.Compact(slices.Sorted(slices.Values(d.exclude)))
 	for _, name := range d.plan.Excluded {
-		isSettled := !hasSuspect || d.old == nil || slices.Contains(d.remembered().Absent, name)
-		if isSettled && slices.Contains(d.unmatched, name) {
+		isKnownAbsent := !hasSuspect || d.old == nil || slices.Contains(d.remembered().Absent, name)
+		if isKnownAbsent && slices.Contains(d.unmatched, name) {
 			d.plan.ExcludedAbsent = append(d.plan.ExcludedAbsent, name)
 		}
 	}

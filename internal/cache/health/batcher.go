@@ -11,15 +11,15 @@ import (
 	"github.com/quiescehq/quiesce/internal/pause"
 )
 
-// The callers of Task.Barrier are served in rounds. A round sets one barrier for each cache of the callers that have arrived
-// since the round before, and hurries each reader of those caches once. So the pace of the rounds, and not the number of
-// callers or caches, determines what MySQL is asked. Rounds overlap, so that a slow cache holds up only its own callers.
+// The callers of Task.Barrier are served in batches. A batch sets one barrier for each cache of the callers that have arrived
+// since the batch before, and hurries each reader of those caches once. So the pace of the batches, and not the number of
+// callers or caches, determines what MySQL is asked. Batches overlap, so that a slow cache holds up only its own callers.
 
 const (
-	// The time between two rounds grows with the number of callers that share them.
-	roundGapMin       = time.Millisecond
-	roundGapPerCaller = 250 * time.Microsecond
-	roundGapMax       = 5 * time.Millisecond
+	// The time between two batches grows with the number of callers that share them.
+	batchIntervalMin       = time.Millisecond
+	batchIntervalPerCaller = 250 * time.Microsecond
+	batchIntervalMax       = 5 * time.Millisecond
 
 	// lookEvery is how often open barriers are moved without a sign of progress, which only readers and deliveries give.
 	lookEvery = 10 * time.Millisecond
@@ -28,17 +28,17 @@ const (
 // caller is one call of [Task.Barrier]. Task.mu guards its fields.
 type caller struct {
 	caches   []string
-	barriers []*quickBarrier // in the order of caches; nil before its round
+	barriers []*quickBarrier // in the order of caches; nil before its batch
 	done     chan struct{}
 	left     bool // it has stopped waiting
 	dropped  bool // the task has ended first
 }
 
-// rounds has the state of the goroutine that serves the callers.
-type rounds struct {
+// barrierBatcher has the state of the goroutine that serves the callers.
+type barrierBatcher struct {
 	*Task
-	callers  []*caller // whose round has begun
-	nextAt   time.Time // no round begins earlier
+	callers  []*caller // whose batch has begun
+	nextAt   time.Time // no batch begins earlier
 	movedAt  time.Time
 	nudgedAt time.Time
 }
@@ -63,7 +63,7 @@ func (t *Task) Barrier(ctx context.Context, caches []string) (result api.Barrier
 	return c.result(), !c.dropped
 }
 
-// admit adds a caller to the next round. It returns false if the task does not run.
+// admit adds a caller to the next batch. It returns false if the task does not run.
 func (t *Task) admit(c *caller) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -73,7 +73,7 @@ func (t *Task) admit(c *caller) bool {
 
 	t.arrived = append(t.arrived, c)
 	if len(t.arrived) == 1 {
-		leader.Wake(t.wakeRounds)
+		leader.Wake(t.wakeBatcher)
 	}
 	return true
 }
@@ -98,13 +98,13 @@ func (c *caller) result() api.BarrierResult {
 }
 
 // serve moves the barriers of the callers whenever something has happened, until ctx ends.
-func (r *rounds) serve(ctx context.Context) {
+func (r *barrierBatcher) serve(ctx context.Context) {
 	var progress <-chan struct{}
 	var alarm <-chan time.Time
 	for {
 		progressed := false
 		select {
-		case <-r.wakeRounds:
+		case <-r.wakeBatcher:
 		case <-progress:
 			progressed = true
 		case <-alarm:
@@ -132,7 +132,7 @@ func (r *rounds) serve(ctx context.Context) {
 }
 
 // nextWakeups returns what causes the next step, besides a new caller.
-func (r *rounds) nextWakeups() (progress <-chan struct{}, alarm <-chan time.Time) {
+func (r *barrierBatcher) nextWakeups() (progress <-chan struct{}, alarm <-chan time.Time) {
 	switch {
 	case len(r.arrived) > 0:
 		return r.Progress, time.After(time.Until(r.nextAt))
@@ -143,7 +143,7 @@ func (r *rounds) nextWakeups() (progress <-chan struct{}, alarm <-chan time.Time
 }
 
 // moveAll moves all open barriers, and releases the callers that have none left.
-func (r *rounds) moveAll(v view) {
+func (r *barrierBatcher) moveAll(v view) {
 	r.movedAt = time.Now()
 	r.callers = slices.DeleteFunc(r.callers, func(c *caller) bool { return c.left })
 
@@ -161,10 +161,10 @@ func (r *rounds) moveAll(v view) {
 	})
 }
 
-// begin begins the round of the callers that have arrived.
-func (r *rounds) begin(v view) {
+// begin begins the batch of the callers that have arrived.
+func (r *barrierBatcher) begin(v view) {
 	type reader struct{ source, way string }
-	// The moment follows the arrival of all these callers. With the moment of an earlier round, a barrier could miss their commits.
+	// The moment follows the arrival of all these callers. With the moment of an earlier batch, a barrier could miss their commits.
 	moment := time.Now()
 	shared := make(map[string]*quickBarrier, len(r.arrived[0].caches))
 	hurried := map[reader]bool{}
@@ -196,12 +196,12 @@ func (r *rounds) begin(v view) {
 
 	r.callers = append(r.callers, r.arrived...)
 	r.arrived = nil
-	gap := time.Duration(len(r.callers)) * roundGapPerCaller
-	r.nextAt = moment.Add(min(max(gap, roundGapMin), roundGapMax))
+	gap := time.Duration(len(r.callers)) * batchIntervalPerCaller
+	r.nextAt = moment.Add(min(max(gap, batchIntervalMin), batchIntervalMax))
 }
 
 // openBarriers returns the barriers for which somebody waits, by cache and oldest first.
-func (r *rounds) openBarriers() map[string][]*quickBarrier {
+func (r *barrierBatcher) openBarriers() map[string][]*quickBarrier {
 	open := map[string][]*quickBarrier{}
 	for _, c := range r.callers {
 		for i, b := range c.barriers {
@@ -209,7 +209,7 @@ func (r *rounds) openBarriers() map[string][]*quickBarrier {
 				continue
 			}
 			known := open[c.caches[i]]
-			if len(known) == 0 || known[len(known)-1] != b { // the callers of a round follow each other
+			if len(known) == 0 || known[len(known)-1] != b { // the callers of a batch follow each other
 				open[c.caches[i]] = append(known, b)
 			}
 		}
@@ -218,7 +218,7 @@ func (r *rounds) openBarriers() map[string][]*quickBarrier {
 }
 
 // move moves the open barriers of a cache. One ends when it has passed, or cannot pass soon.
-func (r *rounds) move(v view, name string, open []*quickBarrier, mayNudge bool) {
+func (r *barrierBatcher) move(v view, name string, open []*quickBarrier, mayNudge bool) {
 	m, exists := v.Mapping(name)
 	if !exists {
 		for _, b := range open {
@@ -253,7 +253,7 @@ func (r *rounds) move(v view, name string, open []*quickBarrier, mayNudge bool) 
 }
 
 // nudgeFor asks for the observation that a barrier lacks, if it lacks one.
-func (r *rounds) nudgeFor(m fsm.Mapping, lacking *finding) {
+func (r *barrierBatcher) nudgeFor(m fsm.Mapping, lacking *finding) {
 	switch lacking.reason {
 	case api.CacheTableUnchecked:
 		r.Tables.Nudge()
@@ -268,7 +268,7 @@ func (r *rounds) nudgeFor(m fsm.Mapping, lacking *finding) {
 }
 
 // dropCallers releases all callers when the task ends. Its own caller holds Task.mu.
-func (r *rounds) dropCallers() {
+func (r *barrierBatcher) dropCallers() {
 	for _, c := range slices.Concat(r.callers, r.arrived) {
 		c.dropped = true
 		close(c.done)

@@ -32,7 +32,7 @@ type group struct {
 	samples []string
 	related bool     // its fixed parts name the table
 	joined  bool     // it was made of other groups after the count; see widen.go
-	wider   []string // see census.widerForms; nil until the group is frequent
+	wider   []string // see keyCounts.widerForms; nil until the group is frequent
 }
 
 // groups counts groups in bounded memory. When it is full, it forgets the smallest ones.
@@ -80,8 +80,8 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// census counts the keys of one database in several ways.
-type census struct {
+// keyCounts counts the keys of one database in several ways.
+type keyCounts struct {
 	stems         map[string]string // by the names of the tables
 	widths        []int             // the numbers of columns of their composite indexes
 	distinctStems []string
@@ -90,14 +90,14 @@ type census struct {
 	forms   groups // by the key with holes where a column's value may stand
 	tails   groups // by the key with a hole after its last colon, if several segments stand there, as in tag:Red Lamp
 	shapes  groups // by the key with a hole for each word that looks like an id
-	queries groups // of the keys that are SQL: by their prefix, a hole, and a table that they read, if it is one of the census
+	queries groups // of the keys that are SQL: by their prefix, a hole, and a table that they read, if that table is known
 	java    groups // of the keys in Java's serialization: by the text before that
 
 	ranked []*group // see rankedForms
 }
 
-func newCensus(tables []string, widths []int) *census {
-	c := &census{stems: map[string]string{}, widths: widths, known: vocabulary{}, forms: groups{}, tails: groups{},
+func newKeyCounts(tables []string, widths []int) *keyCounts {
+	c := &keyCounts{stems: map[string]string{}, widths: widths, known: vocabulary{}, forms: groups{}, tails: groups{},
 		shapes: groups{}, queries: groups{}, java: groups{}}
 	for _, table := range tables {
 		c.stems[table] = stemOf(table)
@@ -110,7 +110,7 @@ func newCensus(tables []string, widths []int) *census {
 // javaMagic begins what Java's ObjectOutputStream writes.
 const javaMagic = "\xac\xed\x00\x05"
 
-func (c *census) add(key string) {
+func (c *keyCounts) add(key string) {
 	if isOurs(key) || c.addQuery(key) {
 		return
 	}
@@ -139,7 +139,7 @@ func (c *census) add(key string) {
 
 // rankedForms returns the forms to try. Keys with a long tail are often of another kind, so they do not join the samples of a
 // form that other keys have. No key may be added afterwards.
-func (c *census) rankedForms() []*group {
+func (c *keyCounts) rankedForms() []*group {
 	if c.ranked == nil {
 		all := maps.Clone(c.tails)
 		maps.Copy(all, c.forms)
@@ -150,7 +150,7 @@ func (c *census) rankedForms() []*group {
 
 // formsToCount returns the forms of a key. Most of them keep its id as fixed text, and hardly another key has them. So once many
 // keys have shown which segment varies, it returns only the forms with a hole in that one.
-func (c *census) formsToCount(key string) []string {
+func (c *keyCounts) formsToCount(key string) []string {
 	segments := slices.DeleteFunc(segmentsOf(key), func(s span) bool { return c.isNumberedName(key[s.from:s.to]) })
 	frequent := uint64(max(frequentKeys, 2*len(c.stems))) // many tables have a row with the same id
 	for _, s := range slices.Backward(segments) {
@@ -172,13 +172,13 @@ func (c *census) formsToCount(key string) []string {
 
 // isNumberedName reports whether a segment is the name of a table such as item_07. Its number is no id, although more tables than
 // rows would make it look like one.
-func (c *census) isNumberedName(segment string) bool {
+func (c *keyCounts) isNumberedName(segment string) bool {
 	isNumbered := !isDigit(rune(segment[0])) && strings.ContainsFunc(segment, isDigit)
 	return isNumbered && c.known[strings.Join(wordsOf(segment), "")]
 }
 
 // widerForms returns those with further holes, for the composite indexes.
-func (c *census) widerForms(form string) []string {
+func (c *keyCounts) widerForms(form string) []string {
 	wider := []string{}
 	fixed := slices.DeleteFunc(segmentsOf(form), func(s span) bool { return form[s.from:s.to] == hole })
 	for _, width := range c.widths {
@@ -193,7 +193,7 @@ func isPlain(text string) bool {
 }
 
 // namesTable reports whether a text has the name of one of the tables.
-func (c *census) namesTable(text string) bool {
+func (c *keyCounts) namesTable(text string) bool {
 	text = letters(text)
 	return slices.ContainsFunc(c.distinctStems, func(stem string) bool { return strings.Contains(text, stem) })
 }
@@ -268,7 +268,7 @@ func appendWithHoles(forms []string, key string, segments []span, n int) []strin
 	return forms
 }
 
-// hasForm reports whether the census counts a key for a form.
+// hasForm reports whether a key was counted for a form.
 func hasForm(key, form string) bool {
 	if before, isLast := strings.CutSuffix(form, ":"+hole); isLast && !strings.Contains(before, hole) { // the usual form
 		return strings.HasPrefix(key, before) && strings.LastIndexByte(key, ':') == len(before)

@@ -37,7 +37,7 @@ func TestStemOf_IsInTheSingularAndThePlural(t *testing.T) {
 		"products": "Product:1", "categories": "category:1", "shop_product": "products:1", "wp_posts": "post:1", "addresses": "address:1",
 		"order_items": "orderItem:1", "users_2": "user:1",
 	} {
-		if c := newCensus([]string{table}, nil); !c.namesTable(key) || c.namesTable("session:1") {
+		if c := newKeyCounts([]string{table}, nil); !c.namesTable(key) || c.namesTable("session:1") {
 			t.Errorf("the stem %q of %s does not tell %s from a session", c.stems[table], table, key)
 		}
 	}
@@ -52,7 +52,7 @@ func nineLetters() string {
 }
 
 func TestCensus_KeepsFrequentFormsAmongManyOthers(t *testing.T) {
-	c := newCensus([]string{"products"}, nil)
+	c := newKeyCounts([]string{"products"}, nil)
 	c.add("products:all")
 	for i := range 2 * groupsMax {
 		c.add(fmt.Sprintf("limit:%s:%s", nineLetters(), nineLetters()))
@@ -69,7 +69,7 @@ func TestCensus_KeepsFrequentFormsAmongManyOthers(t *testing.T) {
 }
 
 func TestShown_HidesWhatVariesOrMayBeSecret(t *testing.T) {
-	c := newCensus([]string{"products"}, nil)
+	c := newKeyCounts([]string{"products"}, nil)
 	for _, key := range []string{":1:otp:493021", ":1:session:abcdefghijklmnopqrstuv", ":1:page:1", ":1:page:2", "qg:{a}", "bad\xff", "a\nb"} {
 		c.add(key)
 	}
@@ -135,14 +135,14 @@ func BenchmarkCensus(b *testing.B) {
 	for i := range 100 {
 		tables = append(tables, fmt.Sprintf("item_%02d", i))
 	}
-	c := newCensus(tables, []int{2})
+	c := newKeyCounts(tables, []int{2})
 	for i := 0; b.Loop(); i++ {
 		c.add(fmt.Sprintf("cache:shop:item%02d:%s%d", i%100, []string{"id:", "sku:sku-"}[i/100%2], i*7919%5003))
 	}
 }
 
 func TestCensus_FrequentFormHidesNoOther(t *testing.T) {
-	c := newCensus([]string{"orders"}, []int{2})
+	c := newKeyCounts([]string{"orders"}, []int{2})
 	for id := range 10 * frequentKeys {
 		c.add(fmt.Sprintf("t:%d:order:%d", id%2, id))
 	}
@@ -155,7 +155,7 @@ func TestCensus_FrequentFormHidesNoOther(t *testing.T) {
 }
 
 func TestCensus_KeysWithSpacesDoNotDiluteAForm(t *testing.T) {
-	c := newCensus([]string{"posts", "tags"}, nil)
+	c := newKeyCounts([]string{"posts", "tags"}, nil)
 	for _, key := range []string{"posts:1", "posts:search red lamp", "tag:Red Lamp"} {
 		c.add(key)
 	}
@@ -167,7 +167,7 @@ func TestCensus_KeysWithSpacesDoNotDiluteAForm(t *testing.T) {
 }
 
 func TestCensus_NumberOfATableIsNoID(t *testing.T) {
-	c := newCensus([]string{"item_00", "item_01", "item_02"}, nil)
+	c := newKeyCounts([]string{"item_00", "item_01", "item_02"}, nil)
 	for _, key := range []string{"c:item00:7", "c:item_01:7", "c:item02:7", "c:item00:8"} {
 		c.add(key)
 	}

@@ -119,7 +119,7 @@ func TestBarrier_ThatEndsBeforeItsFirstStepIsNotCurrent(t *testing.T) {
 	withLeader(t, func(t *testing.T, w *running) {
 		w.expectCurrent(w.barrier("orders"))
 		w.observe(func() { w.unread = true })
-		for _, wait := range []time.Duration{roundGapMin / 2, lookEvery / 2} {
+		for _, wait := range []time.Duration{batchIntervalMin / 2, lookEvery / 2} {
 			ctx, cancel := context.WithTimeout(t.Context(), wait)
 			if got, _ := w.task.Barrier(ctx, []string{"orders"}); got.Current {
 				t.Errorf("it says true after %v", wait)
@@ -192,7 +192,7 @@ func TestBarrier_FloodAsksTheSourceAtABoundedRate(t *testing.T) {
 			})
 		}
 		callers.Wait()
-		if most := int(flood/roundGapMax) + 3; w.hurries > most {
+		if most := int(flood/batchIntervalMax) + 3; w.hurries > most {
 			t.Errorf("the source was asked %d times, want at most %d", w.hurries, most)
 		}
 	})

@@ -12,15 +12,15 @@ type member struct {
 
 	isAvailable, isStopping, isSuspect bool
 	isOutOfService                     bool // it is not ready, fails its ready check, or is paused
-	isUnsettled                        bool // it has only just started, and the next seconds show whether it serves or stands by
+	isWarmingUp                        bool // it has only just started, and the next seconds show whether it serves or stands by
 	hasServed, mayBeNew                bool
 }
 
 // isWaitingStandby reports whether an outdated instance may be a standby that no rollout has restarted yet.
 func (m member) isWaitingStandby() bool { return !m.hasServed && !m.isSuspect && !m.mayBeNew }
 
-// census is the present state of a service in a restart.
-type census struct {
+// instanceCounts is the present state of a service in a restart.
+type instanceCounts struct {
 	Service
 	goal
 
@@ -55,24 +55,24 @@ type census struct {
 	changesAt           uint64 // cluster time at which a count may change without a command; 0: never
 }
 
-func (c census) overtaken() int { return len(c.overtakenIDs) }
+func (c instanceCounts) overtaken() int { return len(c.overtakenIDs) }
 
 // down returns how many instances count against the canary or the wave.
-func (c census) down() int { return max(c.overtaken(), c.wanted+c.surplus-c.kept-c.proven) }
+func (c instanceCounts) down() int { return max(c.overtaken(), c.wanted+c.surplus-c.kept-c.proven) }
 
 // lacking returns how many new instances have yet to prove themselves.
-func (c census) lacking() int {
+func (c instanceCounts) lacking() int {
 	return max(c.overtaken(), c.wanted+c.surplus-c.proven, c.wanted+c.standbys-c.proven-c.standing)
 }
 
 // isProofInDoubt reports whether the count relies on recycled workers while a new instance is stopping. That instance will not end as
 // planned, and may be the one that has followed such a worker.
-func (c census) isProofInDoubt() bool {
+func (c instanceCounts) isProofInDoubt() bool {
 	return c.proven > c.available && slices.ContainsFunc(c.fresh, func(m member) bool { return m.isStopping })
 }
 
 // missing returns how many instances the platform has yet to start, or to get ready.
-func (c census) missing() int {
+func (c instanceCounts) missing() int {
 	present := len(c.outdated) + max(c.proven, c.available+c.coming) // a worker that is coming back may be proven already
 	withStandbys := c.wanted + c.standbys - present - c.standing
 
@@ -81,8 +81,8 @@ func (c census) missing() int {
 	return max(c.overtaken(), c.wanted+c.surplus-present, withStandbys, onlyStandbys)
 }
 
-// takeCensus counts the instances of the step's service. It changes nothing.
-func (r restartRun) takeCensus() (c census) {
+// countInstances counts the instances of the step's service. It changes nothing.
+func (r restartRun) countInstances() (c instanceCounts) {
 	c.Service, _ = r.s.services.get(r.step.Service)
 	record, _ := r.s.records.get(c.Name)
 	c.standbys = record.Standbys
@@ -124,7 +124,7 @@ func (r restartRun) takeCensus() (c census) {
 	case serving >= c.expected:
 		c.completeAt = serving
 	}
-	r.markUnsettled(&c)
+	r.markWarmingUp(&c)
 
 	for _, lost := range r.Lost {
 		v, _ := r.s.instances.get(lost.ID)
@@ -141,7 +141,7 @@ func (r restartRun) takeCensus() (c census) {
 	return c.withGoal(r.progress, r.s.counters.Now)
 }
 
-func (c *census) countOutdated(m member) {
+func (c *instanceCounts) countOutdated(m member) {
 	c.outdated = append(c.outdated, m)
 	switch {
 	case m.isStopping:
@@ -166,25 +166,25 @@ func (c *census) countOutdated(m member) {
 	}
 }
 
-// markUnsettled marks the outdated instances that must not stop yet. One that waits for min_ready_ms would need no room in the budget,
+// markWarmingUp marks the outdated instances that must not stop yet. One that waits for min_ready_ms would need no room in the budget,
 // although it is healthy. One that is not ready beside a complete service may be a standby.
-func (r restartRun) markUnsettled(c *census) {
+func (r restartRun) markWarmingUp(c *instanceCounts) {
 	for i := range c.outdated {
 		m := &c.outdated[i]
 		switch {
 		case m.isAvailable || m.isStopping:
 		case !m.isOutOfService:
-			m.isUnsettled = !m.isSuspect && c.kept > 0
+			m.isWarmingUp = !m.isSuspect && c.kept > 0
 		case !m.hasServed && c.completeAt > 0 && r.Stopped == 0:
 			v, _ := r.s.instances.get(m.id)
-			if settlesAt := v.History[0].At + standbyAfterMs; r.s.counters.Now < settlesAt {
-				m.isUnsettled, c.changesAt = true, sooner(c.changesAt, settlesAt)
+			if warmedUpAt := v.History[0].At + standbyAfterMs; r.s.counters.Now < warmedUpAt {
+				m.isWarmingUp, c.changesAt = true, sooner(c.changesAt, warmedUpAt)
 			}
 		}
 	}
 }
 
-func (r restartRun) countNew(c *census, v *Instance, m member) {
+func (r restartRun) countNew(c *instanceCounts, v *Instance, m member) {
 	c.fresh = append(c.fresh, m)
 	switch {
 	case m.isAvailable:
@@ -204,7 +204,7 @@ func (r restartRun) countNew(c *census, v *Instance, m member) {
 }
 
 // hasLasted reports whether an instance that is not ready has run for min_ready_ms.
-func (r restartRun) hasLasted(c *census, v Instance) bool {
+func (r restartRun) hasLasted(c *instanceCounts, v Instance) bool {
 	dueAt := v.History[0].At + c.MinReadyMs
 	switch {
 	case r.s.counters.Now < dueAt:
@@ -241,7 +241,7 @@ func inStopOrder(a, b member) int {
 // countRecycled sets c.proven. Many workers that recycle themselves are rarely all available at once. But processes that ran at the
 // same time cannot have replaced each other. So it is enough that they were all alive at one moment, that each became available, and
 // that each has since ended only as planned. A name that comes back continues its life.
-func (r restartRun) countRecycled(c *census) {
+func (r restartRun) countRecycled(c *instanceCounts) {
 	c.proven = c.available
 	c.recycled = slices.Clone(r.Recycled)
 	if len(c.recycled) == 0 {

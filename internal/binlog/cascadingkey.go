@@ -13,15 +13,15 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// edge is a foreign key along which cascades are followed.
-type edge struct {
+// cascadingKey is a foreign key along which cascades are followed.
+type cascadingKey struct {
 	foreignKey
 	child   *watched
 	deletes bool // deleting a parent matters; otherwise only changing its key does
 }
 
-// addEdge makes the plan follow a foreign key. Its parent must be watched already.
-func (p *plan) addEdge(child *watched, k foreignKey, deletes bool) {
+// addCascadingKey makes the plan follow a foreign key. Its parent must be watched already.
+func (p *plan) addCascadingKey(child *watched, k foreignKey, deletes bool) {
 	parent := p.tables[k.parent]
 	for _, e := range parent.children {
 		if e.child == child && e.equal(k) {
@@ -30,18 +30,18 @@ func (p *plan) addEdge(child *watched, k foreignKey, deletes bool) {
 		}
 	}
 
-	parent.children = append(parent.children, &edge{foreignKey: k, child: child, deletes: deletes})
+	parent.children = append(parent.children, &cascadingKey{foreignKey: k, child: child, deletes: deletes})
 	child.isChild = true
 }
 
-// track determines the columns that are needed to follow the edges. ON UPDATE CASCADE may change such a column without a
-// trace in the log, so those foreign keys become edges too, even if they change no cached value.
+// track determines the columns that are needed to follow the cascades. ON UPDATE CASCADE may change such a column without a
+// trace in the log, so those foreign keys are followed too, even if they change no cached value.
 func (p *plan) track(ctx context.Context) error {
-	for before := -1; before != p.edgeCount(); {
-		before = p.edgeCount()
+	for before := -1; before != p.cascadingKeyCount(); {
+		before = p.cascadingKeyCount()
 		tables := slices.Collect(maps.Values(p.tables))
 		for _, t := range tables {
-			t.trackEdges()
+			t.trackCascadeColumns()
 		}
 
 		for _, t := range tables {
@@ -52,22 +52,22 @@ func (p *plan) track(ctx context.Context) error {
 				if _, err := p.table(ctx, k.parent); err != nil {
 					return err
 				}
-				p.addEdge(t, k, false)
+				p.addCascadingKey(t, k, false)
 			}
 		}
 	}
 	return nil
 }
 
-func (p *plan) edgeCount() (n int) {
+func (p *plan) cascadingKeyCount() (n int) {
 	for _, t := range p.tables {
 		n += len(t.children)
 	}
 	return n
 }
 
-// edges returns a text for each child table, which differs for plans that follow the cascades into that table differently.
-func (p *plan) edges() map[tableName]string {
+// cascadeSignatures returns a text for each child table, which differs for plans that follow the cascades into that table differently.
+func (p *plan) cascadeSignatures() map[tableName]string {
 	lines := map[tableName][]string{}
 	for _, t := range p.tables {
 		for _, e := range t.children {
@@ -83,8 +83,8 @@ func (p *plan) edges() map[tableName]string {
 	return texts
 }
 
-// trackEdges adds the columns of the edges to a table's children, on both sides, and the children's keys.
-func (t *watched) trackEdges() {
+// trackCascadeColumns adds the columns of the cascading keys to a table's children, on both sides, and the children's keys.
+func (t *watched) trackCascadeColumns() {
 	for _, e := range t.children {
 		t.track(e.referenced...)
 		e.child.track(e.columns...)
@@ -165,7 +165,7 @@ const anyValue = "any"
 
 // bucket returns a text that two values of a foreign key share if the server takes them for equal, or anyValue if only the
 // server can tell. Different values may share a bucket, which costs no more than needless events.
-func (e *edge) bucket(values version) string {
+func (e *cascadingKey) bucket(values version) string {
 	reduced := make(version, len(values))
 	for i, cell := range values {
 		var known bool
