@@ -15,7 +15,7 @@
 //	services   services, their instances and budgets, drains, rollouts, cleanups
 //	cachesync  mappings, the outbox, reconciliations
 //
-// A command is applied to one of them and cannot touch the others. Two commands concern several domains and take the
+// A command is applied to one of them and cannot touch the others. Six commands concern several domains and take the
 // State. When a session ends, State.sessionEnded informs each domain in turn.
 //
 // # Invariants
