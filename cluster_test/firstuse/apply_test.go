@@ -238,7 +238,7 @@ func TestApply_NamesEachCacheThatFailsAndCountsTheChanges(t *testing.T) {
 	}
 }
 
-func TestApply_AdvisesTheFieldOfTheFileForAParent(t *testing.T) {
+func TestApply_AdvisesTheFieldOfTheFileForAParentOrAnEmbeddedTable(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
@@ -249,5 +249,10 @@ func TestApply_AdvisesTheFieldOfTheFileForAParent(t *testing.T) {
 	u.Write(t, "shop.yaml", "caches:\n  notes: {parents: [orders]}\n")
 	u.want("quiesce diff -f shop.yaml", 64, advice)
 	u.Write(t, "shop.yaml", "caches:\n  notes: {"+advice+"}\n")
+	u.want("quiesce diff -f shop.yaml", 65, "1 to add")
+
+	u.Write(t, "shop.yaml", "caches:\n  orders: {embed: [notes]}\n")
+	u.want("quiesce diff -f shop.yaml", 64, `embed: ["notes:COLUMN"]`)
+	u.Write(t, "shop.yaml", "caches:\n  orders: {embed: [\"notes:order_id\"]}\n")
 	u.want("quiesce diff -f shop.yaml", 65, "1 to add")
 }

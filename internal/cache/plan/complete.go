@@ -194,7 +194,7 @@ func (d *draft) embedOn(table api.Table, given string) (map[string]string, error
 		on := map[string]string{}
 		columns := strings.Split(given, ",")
 		if len(columns) != len(key) {
-			return nil, invalid("--embed %s: name one column for each of %s", table.Name, strings.Join(key, ", "))
+			return nil, invalid("%s: name one column for each of %s", d.spellOption("--embed", "embed", table.Name), strings.Join(key, ", "))
 		}
 		for i, column := range columns {
 			on[column] = key[i]
@@ -206,8 +206,8 @@ func (d *draft) embedOn(table api.Table, given string) (map[string]string, error
 		return k.Parent != d.spec.Table || !sameSet(slices.Collect(maps.Values(k.On)), key)
 	})
 	if len(found) != 1 {
-		return nil, invalid("table %s has %d foreign keys to %s (%s): name its column, as in --embed %s",
-			table.Name, len(found), d.spec.Table, strings.Join(key, ", "), text.Shell(table.Name+":COLUMN"))
+		return nil, invalid("table %s has %d foreign keys to %s (%s): name its column, as in %s",
+			table.Name, len(found), d.spec.Table, strings.Join(key, ", "), d.spellOption("--embed", "embed", table.Name+":COLUMN"))
 	}
 	return found[0].On, nil
 }

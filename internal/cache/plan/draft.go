@@ -5,10 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // draft is a cache in the making. Stating fills it with what the user has declared, and each later step adds to it.
@@ -64,6 +67,20 @@ func (d *draft) note(topic, format string, args ...any) {
 // advise adds a note with advice on a setting. The advice names its flag, so the fact is also given without it.
 func (d *draft) advise(topic, setting, fact, advice string) {
 	d.plan.Notes = append(d.plan.Notes, api.CacheNote{Topic: topic, Text: fact + "; " + advice, Setting: setting, Fact: fact})
+}
+
+// spellOption returns the values of an option as the user would write them: as flags, or as the field of a file.
+func (d *draft) spellOption(flag, field string, values ...string) string {
+	var flags, items []string
+	for _, value := range values {
+		flags = append(flags, flag+" "+text.Shell(value))
+		items = append(items, strconv.Quote(value))
+	}
+
+	if d.isEntry {
+		return field + ": [" + strings.Join(items, ", ") + "]"
+	}
+	return strings.Join(flags, " ")
 }
 
 // caution adds a warning that also holds for a cache that stays as it is.

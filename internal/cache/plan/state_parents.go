@@ -5,12 +5,10 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // A parent without on is written as [NAME=]TABLE[:COLUMN,…]. Without columns, the foreign keys of the cache's table say how its rows
@@ -150,7 +148,7 @@ func (d *stating) referencesTo(parent api.Table, given, name string) (joins []ma
 		return []map[string]string{on}, err
 	case len(joins) == 0:
 		return nil, invalid("table %s has no foreign key to %s: name the column that refers to it, as in %s",
-			d.spec.Table, parent.Name, d.spellParents(parent.Name+":"+d.likelyReference(parent)))
+			d.spec.Table, parent.Name, d.spellOption("--parent", "parents", parent.Name+":"+d.likelyReference(parent)))
 	}
 
 	var parents []string
@@ -158,30 +156,18 @@ func (d *stating) referencesTo(parent api.Table, given, name string) (joins []ma
 		parents = append(parents, parent.Name+":"+strings.Join(slices.Sorted(maps.Keys(on)), ","))
 	}
 	return nil, invalid("table %s has %d foreign keys to %s: name those that you want, as in %s",
-		d.spec.Table, len(joins), parent.Name, d.spellParents(parents...))
-}
-
-// spellParents returns some parents as the user would write them: as flags, or as the field of a file.
-func (d *stating) spellParents(parents ...string) string {
-	var flags, items []string
-	for _, parent := range parents {
-		flags = append(flags, "--parent "+text.Shell(parent))
-		items = append(items, strconv.Quote(parent))
-	}
-
-	if d.asked.Spec != nil {
-		return "parents: [" + strings.Join(items, ", ") + "]"
-	}
-	return strings.Join(flags, " ")
+		d.spec.Table, len(joins), parent.Name, d.spellOption("--parent", "parents", parents...))
 }
 
 func (d *stating) referenceByPrimaryKey(parent api.Table, columns []string) (map[string]string, error) {
 	key := mapping.PrimaryKeyOf(columnsOf(parent))
 	if len(key) == 0 {
-		return nil, invalid("%s: the table has no primary key, so name the columns of both tables under on, in a file", d.spellParents(parent.Name))
+		return nil, invalid("%s: the table has no primary key, so name the columns of both tables under on, in a file",
+			d.spellOption("--parent", "parents", parent.Name))
 	}
 	if len(columns) != len(key) {
-		return nil, invalid("%s: name one column for each of %s, in that order", d.spellParents(parent.Name), strings.Join(key, ", "))
+		return nil, invalid("%s: name one column for each of %s, in that order",
+			d.spellOption("--parent", "parents", parent.Name), strings.Join(key, ", "))
 	}
 	on := map[string]string{}
 	for i, column := range columns {
