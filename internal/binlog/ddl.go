@@ -183,7 +183,7 @@ func (s *Stream) finishSchemaCatchUp(ctx context.Context) error {
 		return nil
 	}
 
-	s.early = earlyShapes{}
+	s.early = earlyShapes{retryAt: s.early.retryAt}
 	known := s.shapes()
 	for name, t := range s.tables {
 		switch {

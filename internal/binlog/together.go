@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 )
 
 // A migration alters hundreds of shards, faster than the stream can describe them one by one. So a stream that stays behind describes
@@ -12,11 +13,16 @@ import (
 // Such a shape serves only a statement that was logged and visible before the description began. It is then just what a quicker stream
 // would have got for that statement. It is dropped when its table is described again, so no shape ever replaces a newer one.
 
+// togetherRetryAfter is long, because a locked sibling delays each attempt, and with it all caches of the source.
+const togetherRetryAfter = time.Minute
+
 // earlyShapes has the shards that were described together.
 type earlyShapes struct {
 	shapes  map[tableName]*shape
 	visible Head // the log up to it was visible before the description
-	misses  int  // statements since then that the stream has read late, and that had no shape here
+	misses  int  // statements after visible that the stream has read late
+
+	retryAt time.Time // after a failure, nothing is described together before then
 }
 
 // describeAltered returns shapes that reflect the present statement.
@@ -61,7 +67,8 @@ func (s *Stream) hasEarlyShape(name tableName) bool {
 func (s *Stream) describeShardsIfDue(ctx context.Context, altered *watched) {
 	at := slices.IndexFunc(altered.mappings, func(m followed) bool { return m.shard != "" })
 	isBehind := s.current.begin.Before(s.knownEnd)
-	if at < 0 || !isBehind {
+	hasUsedItsShape := s.current.begin.Before(s.early.visible.Offset) // the siblings still have theirs
+	if at < 0 || !isBehind || hasUsedItsShape || time.Now().Before(s.early.retryAt) {
 		return
 	}
 
@@ -69,7 +76,7 @@ func (s *Stream) describeShardsIfDue(ctx context.Context, altered *watched) {
 	if s.early.misses++; s.early.misses <= len(groupsOf(names)) {
 		return
 	}
-	s.early = earlyShapes{}
+	s.early = earlyShapes{retryAt: time.Now().Add(togetherRetryAfter)}
 
 	visible, err := s.server.head(ctx, s.head.settings)
 	if err != nil || s.server.awaitVisible(ctx, s.from.kind, commits{gtids: visible.position.set(), offset: visible.Offset}) != nil {
@@ -84,11 +91,16 @@ func (s *Stream) describeShardsIfDue(ctx context.Context, altered *watched) {
 		return
 	}
 
+	isComplete := true
 	for _, t := range shapes {
 		t.describedBy = end
+		isComplete = isComplete && len(t.columns) > 0
 	}
 	s.knownEnd = later(s.knownEnd, end)
-	s.early = earlyShapes{shapes: shapes, visible: visible}
+	s.early.shapes, s.early.visible = shapes, visible
+	if isComplete {
+		s.early.retryAt = time.Time{}
+	}
 }
 
 func (e *earlyShapes) forget(names []tableName) {
