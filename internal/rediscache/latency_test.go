@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,20 +45,25 @@ func TestIsSaturated_TellsLoadFromDistance(t *testing.T) {
 		t.Error("an idle server counts as saturated")
 	}
 
-	const workFor60ms = `local function now() local t = redis.call('TIME') return t[1] * 1e6 + t[2] end
-local ends = now() + 60000
+	const work = `local function now() local t = redis.call('TIME') return t[1] * 1e6 + t[2] end
+local ends = now() + ARGV[1]
 while now() < ends do end
 return 1`
 	hog := redis.NewClient(&redis.Options{Addr: server.Addr, ReadTimeout: time.Minute})
 	defer hog.Close()
 	ctx, stop := context.WithCancel(t.Context())
 	var load sync.WaitGroup
+	var commandMicros atomic.Int64
+	commandMicros.Store(60_000)
 	load.Go(func() {
 		for ctx.Err() == nil {
-			hog.Eval(ctx, workFor60ms, nil)
+			hog.Eval(ctx, work, nil, commandMicros.Load())
 		}
 	})
 	harness.Until(t, "the busy server counts as saturated", func() bool { return target.IsSaturated(t.Context()) })
+
+	commandMicros.Store(2_000)
+	harness.Until(t, "the server that is busy with short commands counts as free", func() bool { return !target.IsSaturated(t.Context()) })
 
 	stop()
 	load.Wait()

@@ -2,6 +2,7 @@ package rediscache
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,9 +12,13 @@ import (
 )
 
 const (
-	// A primary is saturated if it works for saturatedShare of workWatchedFor. Below that, most commands find it free.
+	// A primary is saturated if it works for this share of the time, and the waits of some requests differ by more than waitSpreadMax.
+	// A busy server whose commands are short still responds at once.
 	saturatedShare = 0.8
-	workWatchedFor = 200 * time.Millisecond
+	waitSpreadMax  = 10 * time.Millisecond
+
+	spreadTrips    = 8
+	spreadPauseMax = 100 * time.Millisecond
 )
 
 // IsSaturated reports whether a primary works nearly all the time, so that commands wait for each other. Unlike [Target.Latency], that
@@ -27,9 +32,9 @@ func (t *Target) IsSaturated(ctx context.Context) bool {
 	saturated := make([]bool, len(l.nodes))
 	_ = atOnce(len(l.nodes), func(i int) error {
 		began, before := l.nodes[i].workDone(ctx)
-		err := pause.For(ctx, workWatchedFor)
+		spread, err := l.nodes[i].waitSpread(ctx)
 		ended, after := l.nodes[i].workDone(ctx)
-		if err != nil || len(before) == 0 {
+		if err != nil || len(before) == 0 || spread <= waitSpreadMax {
 			return err
 		}
 
@@ -39,6 +44,24 @@ func (t *Target) IsSaturated(ctx context.Context) bool {
 		return nil
 	})
 	return slices.Contains(saturated, true)
+}
+
+// waitSpread returns the difference between the slowest and the quickest of some round trips. They begin at random times, so each waits
+// for another part of the server's queue, while their distance is the same.
+func (n *node) waitSpread(ctx context.Context) (time.Duration, error) {
+	took := make([]time.Duration, spreadTrips)
+	for i := range took {
+		if err := pause.For(ctx, rand.N(spreadPauseMax)); err != nil {
+			return 0, err
+		}
+
+		began := time.Now()
+		if err := n.client.Time(ctx).Err(); err != nil {
+			return 0, err
+		}
+		took[i] = time.Since(began)
+	}
+	return slices.Max(took) - slices.Min(took), nil
 }
 
 // workDone returns the server's clock, and the seconds that it has spent so far: as CPU time, and in each command. CPU time shows a
