@@ -161,7 +161,6 @@ func (p *servers) forFailover(parts failover.Parts) failover.Parts {
 	parts.FullSources = each(p.sources, func(s *mysql.Source) mysql.Watchable { return s })
 	parts.Targets = each(p.targets, func(t *rediscache.Target) failover.Target { return t })
 	parts.FullTargets = each(p.targets, func(t *rediscache.Target) rediscache.Watchable { return t })
-	parts.Sweepers = each(p.targets, func(t *rediscache.Target) rediscache.Sweeper { return t })
 	parts.Upstream = p.upstream
 	return parts
 }

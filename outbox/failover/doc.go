@@ -40,8 +40,6 @@
 //   - Keys that came with a slot are in no memory of deliveries. So the mappings are reconciled if a server goes back
 //     behind a move of slots, or may have restarted before it was first seen. (TestJudge_KeysThatCameWithASlot)
 //   - An empty cache is no fault where keys are optional. (TestMarker_FlushIsALossOnlyWhereKeysAreRequired)
-//   - A repair leaves out the search for keys without a row only if a scan of all primaries has found no key of its cache.
-//     (TestMarker_OnlyACacheWithoutKeysIsNotSearchedForOrphans)
 //
 // # Ownership
 //

@@ -32,8 +32,7 @@ func newMarked(t *testing.T, config rediscache.Config) *marked {
 	}
 	t.Cleanup(func() { _ = target.Close() })
 	w := &marked{memory: newMemory(t), t: t}
-	task, err := New(Default(), Parts{Log: w, Targets: map[string]Target{"cache": target}, Memory: w,
-		Sweepers: map[string]rediscache.Sweeper{"cache": target}, Logger: slog.New(slog.DiscardHandler)})
+	task, err := New(Default(), Parts{Log: w, Targets: map[string]Target{"cache": target}, Memory: w, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

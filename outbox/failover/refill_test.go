@@ -12,7 +12,6 @@ import (
 )
 
 const (
-	backfill        = "fill=true orphans=false"
 	backfillAndScan = "fill=true orphans=true"
 	fullRepair      = "fill=false orphans=true"
 )
@@ -34,7 +33,7 @@ func (w *marked) wantRepair(want string) {
 	}
 }
 
-func TestMarker_OnlyACacheWithoutKeysIsNotSearchedForOrphans(t *testing.T) {
+func TestMarker_FlushGetsABackfillThatStillSearchesForOrphans(t *testing.T) {
 	t.Parallel()
 	type step func(w *marked, server *services.RedisServer)
 	do := func(command ...any) step {
@@ -50,16 +49,13 @@ func TestMarker_OnlyACacheWithoutKeysIsNotSearchedForOrphans(t *testing.T) {
 		server.Start()
 	}
 	flush := do("FLUSHALL")
-	manySessions := do("EVAL", "for i = 0, ARGV[1] do redis.call('SET', 'session:' .. i, '') end return 1", 0, emptyKeysMax)
 
 	for name, c := range map[string]struct {
 		steps []step
 		want  string
 	}{
-		"a flush":                          {[]step{do("SET", "user:1", "x"), flush}, backfill},
-		"a flush while nobody leads":       {[]step{flush, newLeader}, backfill},
-		"the application has other keys":   {[]step{flush, do("SET", "session:1", "x")}, backfill},
-		"it has too many to list":          {[]step{flush, manySessions}, backfillAndScan},
+		"a flush":                          {[]step{do("SET", "user:1", "x"), flush}, backfillAndScan},
+		"a flush while nobody leads":       {[]step{flush, newLeader}, backfillAndScan},
 		"older data without a marker":      {[]step{flush, do("SET", "user:7", "old")}, backfillAndScan},
 		"an older dump":                    {[]step{flush, do("SET", "user:7", "old"), do("SAVE"), restart}, fullRepair},
 		"older data right after a flush":   {[]step{flush, look, flush, do("SET", "user:7", "old")}, backfillAndScan},

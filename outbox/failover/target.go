@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/incident"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/text"
 )
@@ -172,8 +174,10 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 	case repeated && !lost.emptied:
 		log.Warn("the target may have lost writes; they are repeated", "since", time.Since(lost.since).Round(time.Millisecond))
 	case lost.emptied && (repeated || lost.since.IsZero()):
-		if w.refill(ctx, id, lost.why) != nil {
-			return false
+		for _, m := range w.task.mappings(func(m fsm.Mapping) bool { return m.Target == w.name && mapping.SpecOf(m.Spec).Fills() }) {
+			if _, err := w.task.propose(ctx, observe.RepairNeeded(m.Name, lost.why)); err != nil {
+				return false
+			}
 		}
 		log.Warn("Redis has lost keys; its write-through caches need reconciliation")
 	default:

@@ -77,9 +77,6 @@ type Parts struct {
 	FullTargets map[string]rediscache.Watchable
 	FullSources map[string]mysql.Watchable
 
-	// Sweepers has the targets whose keys can be listed. The caches of any other target are never known to be empty.
-	Sweepers map[string]rediscache.Sweeper
-
 	ClusterID func() string // for the names of markers
 
 	// OnlyWatches leaves the start of reconciliations to another task, as in a node. Follows and MayRepair are then not used.

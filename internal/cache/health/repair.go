@@ -266,8 +266,9 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 }
 
 // fills reports whether absent keys are expected, so that they are written without a confirmation. Keys that exist are still compared.
+// After a flush, the search for keys without a row stays too, because somebody may load older data at any time before it.
 func (f *Facts) fills(need fsm.Need) bool {
-	hasLostKeys := f.Spec.Fills() && (need.Cause == CodeFlushed || need.FillOptions.RowsOnly)
+	hasLostKeys := f.Spec.Fills() && need.Cause == CodeFlushed
 	return (need.Fill != 0 || need.OnlyNewShards || hasLostKeys) && f.Spec.Mode == mapping.WriteThrough
 }
 

@@ -14,10 +14,6 @@ func ComparisonNeeded(cache, cause string) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Need: cause, OnlyWrong: true}
 }
 
-// BackfillNeeded records that Redis has no key of a write-through cache, so that none can lack its row. The state ignores it if the
-// cache has a need already.
-func BackfillNeeded(cache, cause string) fsm.ObserveTable { return ComparisonNeeded(cache, cause) }
-
 // Gap records that a change was not delivered.
 func Gap(cache, cause string) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Miss: cause}
