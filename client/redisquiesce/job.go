@@ -145,15 +145,12 @@ func (t *task) suits(req *request) bool {
 	return sameCache && (!loadsWithOtherTokens || req.allowStale > 0)
 }
 
-// loadInBackground starts jobs for which nobody waits, as long as extra loads are free.
+// loadInBackground starts jobs for which nobody waits, as long as extra loads are free. The caller's context has ended.
 func (c *Cache) loadInBackground(ctx context.Context, misses []*lookup) {
 	misses = slices.DeleteFunc(slices.Clone(misses), func(l *lookup) bool { return l.skipsRedis() || !l.mayOutliveCaller() })
 	if len(misses) == 0 {
 		return
 	}
-
-	ctx, cancel := context.WithCancel(ctx)
-	cancel() // no job waits for a slot
 
 	for batch := range slices.Chunk(misses, misses[0].keysLoadedIn(backgroundBatchTime)) {
 		own := c.newJob()

@@ -14,9 +14,6 @@ import (
 // pollPart limits the pause between two polls to a part of the wait so far.
 const pollPart = 6 // wait / pollPart
 
-// secondSplitPart makes the parts of a batch much smaller if a split has not helped, as when all values inherit the same keys.
-const secondSplitPart = 16
-
 // step is the next stage of the read path that a task has to pass.
 type step uint8
 
@@ -251,11 +248,6 @@ func (j *job) load(ctx context.Context, tasks []*task, count *atomic.Uint64) boo
 			return false
 		}
 
-		// If the second load of a batch fails, its caller still gets the values of the first.
-		isSecondLoad := part[0].next == stepDone
-		if isSecondLoad && (err != nil || entries[0].canceled) {
-			return false
-		}
 		for i, t := range part {
 			t.finish(result{entry: entries[i], err: err, ofBatch: j.loadBatch != nil, readAt: cmp.Or(t.leasedAt, began), prefix: t.prefix})
 			j.cache.remember(&t.request, entries[i])
@@ -265,29 +257,8 @@ func (j *job) load(ctx context.Context, tasks []*task, count *atomic.Uint64) boo
 		if err != nil || ctx.Err() != nil || j.overtaken.Err() != nil {
 			return false
 		}
-
-		overflowed := slices.IndexFunc(entries, func(e entry) bool { return e.fittingKeys > 0 })
-		if overflowed >= 0 && !part[0].leasedAt.IsZero() {
-			fitting := entries[overflowed].fittingKeys
-			if isSecondLoad {
-				fitting = max(1, fitting/secondSplitPart)
-			}
-			j.loadInParts(ctx, part, fitting, time.Since(began))
-		}
 	}
 	return true
-}
-
-// loadInParts loads a batch again that has inherited too many keys, because nothing tells which value has inherited which. The caller has
-// its values already, so no part begins that might be canceled.
-func (j *job) loadInParts(ctx context.Context, tasks []*task, size int, firstLoadTime time.Duration) {
-	for part := range slices.Chunk(tasks, size) {
-		deadline, limited := ctx.Deadline()
-		isShortOfTime := limited && time.Until(deadline) < firstLoadTime
-		if isShortOfTime || !j.load(ctx, part, &j.cache.counts.loads) {
-			return
-		}
-	}
 }
 
 // store ends the lease of each task, and hands the results to their waiters. Redis accepts or refuses each value separately.

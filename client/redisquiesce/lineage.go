@@ -38,7 +38,6 @@ type lineage struct {
 	keys     []keyVersion
 	oldestMs map[string]int64 // by bound.inheritedName
 	partial  bool             // it lacks some keys
-	dropped  int              // keys for which addKeys had no room
 }
 
 // addKeys keeps both versions of a key that has changed during the load, so that no reader accepts the value.
@@ -50,7 +49,6 @@ func (l *lineage) addKeys(keys ...keyVersion) {
 			l.keys = append(l.keys, k)
 		default:
 			l.partial = true
-			l.dropped++
 		}
 	}
 }

@@ -26,8 +26,6 @@ type entry struct {
 	outage   bool      // the load has failed without learning the state of the row
 	canceled bool      // its loader may have returned a fallback, or a part of its rows, because its context has ended
 
-	fittingKeys int // how many keys a batch should have, if this one has inherited too much to be cached; otherwise 0
-
 	// These say where the value is cached, for an outer value that depends on it.
 	slot          string
 	tokenVersions []keyVersion

@@ -204,7 +204,6 @@ func (r *reader) load(ctx context.Context, misses []*lookup) error {
 
 // loadInBatches stops at the first error. The batches before it stay cached, so a caller that is short of time still makes progress.
 func (r *reader) loadInBatches(ctx context.Context, misses []*lookup) (err error) {
-	var unstored []*lookup
 	for len(misses) > 0 && err == nil {
 		if ctx.Err() != nil && !r.bypass {
 			err = context.Cause(ctx)
@@ -218,24 +217,16 @@ func (r *reader) loadInBatches(ctx context.Context, misses []*lookup) (err error
 		// A job with the cache's own loader can go on without its caller, so nobody has to load its keys again.
 		err = r.await(ctx, misses[:size])
 		if err == nil || r.loadBatch == nil {
-			unstored = append(unstored, slices.DeleteFunc(slices.Clone(misses[:size]), func(l *lookup) bool { return !l.needsAnotherLoad() })...)
 			misses = misses[size:]
 		}
 	}
 
 	// Without this, a refresh or a batch loader that is slower than its callers would never store anything.
-	if ctx.Err() != nil {
-		unstored = append(unstored, misses...)
-	}
-	if len(unstored) > 0 && !r.inTransaction && (unstored[0].needsRefresh() || r.loadBatch != nil) {
-		r.cache.loadInBackground(ctx, unstored)
+	isCutShort := len(misses) > 0 && ctx.Err() != nil && !r.inTransaction
+	if isCutShort && (misses[0].needsRefresh() || r.loadBatch != nil) {
+		r.cache.loadInBackground(ctx, misses)
 	}
 	return err
-}
-
-// needsAnotherLoad reports whether the caller has got a value that a load with more time could have stored.
-func (l *lookup) needsAnotherLoad() bool {
-	return l.served != nil && !l.served.outage && (l.served.canceled || l.served.fittingKeys > 0)
 }
 
 func (r *reader) batchSize(first *lookup) int {
@@ -244,6 +235,8 @@ func (r *reader) batchSize(first *lookup) int {
 		return 1
 	case r.loadBatch == nil:
 		return first.keysLoadedIn(max(batchTime, batchRoundTrips*time.Duration(r.cache.lastTook.Load())))
+	case first.isTyped() && !first.skipsRedis():
+		return cmp.Or(int(first.typed.batchKeysMax.Load()), FetchKeysMax)
 	}
 	return FetchKeysMax
 }

@@ -23,21 +23,17 @@ const (
 
 func (p place) mayBeLarge() bool { return p.size == sizeUnknown || p.size == sizeLarge }
 
-const weightOfNonSmall = 20
-
-func (p place) weight() int {
-	if p.size == sizeSmall {
-		return 1
-	}
-	return weightOfNonSmall
-}
-
 // pipelines splits places into parts of pipelineMax, or of many more if they are small. So a GetMany of copies needs one round trip.
 func pipelines(places []place) (parts [][]place) {
+	const weightOfOthers = 20
 	first, weight := 0, 0
 	for i, p := range places {
-		weight += p.weight()
-		if isLast := i == len(places)-1; isLast || weight >= pipelineMax*weightOfNonSmall {
+		if p.size == sizeSmall {
+			weight++
+		} else {
+			weight += weightOfOthers
+		}
+		if isLast := i == len(places)-1; isLast || weight >= pipelineMax*weightOfOthers {
 			parts = append(parts, places[first:i+1])
 			first, weight = i+1, 0
 		}

@@ -53,11 +53,29 @@ type valueType struct {
 	maxStale    time.Duration
 	allowsStale bool
 
+	batchKeysMax atomic.Int64 // see fitBatches; 0 until a batch has inherited too many keys
+
 	recursive     fallback // a loader has read its own cache
 	inheritsBytes fallback // a lineage has had a key of Fetch
 
 	observe statement.Observer // nil if the client is not attached
 	warn    func(message, subject string, attributes ...any)
+}
+
+// fitBatches chooses the size of the next batches by what one has inherited, so that each value gets its whole lineage.
+func (t *valueType) fitBatches(keys int, inherited *lineage) {
+	const grownKeysMax = lineageKeysMax * 7 / 8 // the next values may inherit a little more
+
+	// A batch that was only halved inherits more than a quarter, so the size does not swing.
+	isFarTooSmall := int64(keys) == t.batchKeysMax.Load() && len(inherited.keys) <= lineageKeysMax/4
+	switch {
+	case inherited.partial && keys > 1:
+		t.batchKeysMax.Store(int64(keys / 2))
+		t.warn("a batch is not cached, because its loader reads too many cached keys; GetMany uses smaller batches while that lasts", "",
+			"limit", lineageKeysMax)
+	case isFarTooSmall:
+		t.batchKeysMax.Store(int64(min(FetchKeysMax, keys*grownKeysMax/max(1, len(inherited.keys)))))
+	}
 }
 
 // usage has the statistics of one template.

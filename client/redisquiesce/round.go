@@ -3,6 +3,7 @@ package redisquiesce
 import (
 	"context"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,8 +24,8 @@ const (
 	// A round waits longer for one that is fetching the same large value, so that a burst of readers fetches that value at most twice.
 	largeWaitPart = 10 // AnswerWithin / largeWaitPart
 
-	// A round takes further readers until it is heavier than the largest GetMany, so that all callers with the same keys can share it.
-	roundWeightMax = FetchKeysMax * weightOfNonSmall
+	// roundPlacesMax lets the callers of the largest GetMany share a round, also if their values have dependencies.
+	roundPlacesMax = 10 * FetchKeysMax
 )
 
 // lane has the rounds for one primary.
@@ -44,7 +45,7 @@ type round struct {
 	// Until the round is sent, these are guarded by lane.mu.
 	places []place
 	index  map[place]int
-	weight int // of its places
+	larger int // places that are not known to be small
 	sentAt time.Time
 
 	done    chan struct{}
@@ -140,7 +141,7 @@ func (c *Cache) join(values context.Context, places []place, seats []seat) {
 		}
 	}
 
-	if isOpen := r != nil && r.sentAt.IsZero() && r.weight <= roundWeightMax; !isOpen {
+	if isOpen := r != nil && r.sentAt.IsZero() && r.hasRoomFor(places); !isOpen {
 		before := r
 		r = &round{isForLarge: isForLarge, done: make(chan struct{}), index: map[place]int{}}
 		if !isForLarge {
@@ -170,6 +171,15 @@ func (c *Cache) join(values context.Context, places []place, seats []seat) {
 	}
 }
 
+// hasRoomFor reports whether a reader may join. A round takes few larger values, because all of them must arrive within AnswerWithin.
+func (r *round) hasRoomFor(places []place) bool {
+	isNewAndLarger := func(p place) bool {
+		_, known := r.index[p]
+		return !known && p.size != sizeSmall
+	}
+	return len(r.places) <= roundPlacesMax && (r.larger <= pipelineMax || !slices.ContainsFunc(places, isNewAndLarger))
+}
+
 // add returns the position of a place, which is not before the earliest one.
 func (r *round) add(p place, earliest int) int {
 	if at, known := r.index[p]; known && at >= earliest {
@@ -177,7 +187,9 @@ func (r *round) add(p place, earliest int) int {
 	}
 	r.index[p] = len(r.places)
 	r.places = append(r.places, p)
-	r.weight += p.weight()
+	if p.size != sizeSmall {
+		r.larger++
+	}
 	return len(r.places) - 1
 }
 

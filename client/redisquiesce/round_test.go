@@ -188,6 +188,25 @@ func TestRound_IsSharedByCallersWithManyKeys(t *testing.T) {
 	}
 }
 
+func TestRound_TakesFewValuesOfUnknownSize(t *testing.T) {
+	withRounds(t, func(r *roundsRig) {
+		for caller := range 10 {
+			places := make([]place, pipelineMax)
+			for i := range places {
+				places[i].key = fmt.Sprint(caller, ":", i)
+			}
+			r.begin("old", nil, time.Second, places...)
+		}
+		r.readers.Wait()
+
+		for _, keys := range r.pipelines {
+			if n := len(strings.Fields(keys)); n > 2*pipelineMax {
+				r.Errorf("a pipeline has %d keys, want at most %d", n, 2*pipelineMax)
+			}
+		}
+	})
+}
+
 func TestRound_ReadsNoPlaceBeforeTheFieldThatItFollows(t *testing.T) {
 	withRounds(t, func(r *roundsRig) {
 		r.begin("old", nil, roundTrip, place{key: "first"})

@@ -224,15 +224,14 @@ func (s *scope) finish(req *request, e *entry) {
 	t := req.typed
 	s.warn(t, e)
 
-	switch keys := len(s.requests); {
-	case s.unverifiable, e.private:
+	if req.job != nil && req.job.loadBatch != nil {
+		t.fitBatches(len(s.requests), &s.lineage)
+	}
+
+	switch {
+	case s.lineage.partial && len(s.requests) > 1:
 		e.ttl = 0
-	case s.lineage.partial && keys > 1:
-		e.ttl = 0
-		e.fittingKeys = max(1, min((keys+1)/2, keys*lineageKeysMax/(lineageKeysMax+s.lineage.dropped)))
-		t.warn("a batch is loaded again in parts, because its loader reads too many cached keys; "+
-			"ask for fewer keys, or read the inner cache outside the loader", "", "limit", lineageKeysMax)
-	case s.lineage.partial && (req.bound.isStrict() || s.lineage.hasStrict()):
+	case s.unverifiable, s.lineage.partial && (req.bound.isStrict() || s.lineage.hasStrict()):
 		e.ttl = 0
 	case s.lineage.partial:
 		left := cmp.Or(t.maxStale, maxStaleDefault) - time.Since(e.validAt)

@@ -176,7 +176,7 @@ func (t *Template[K, V]) Misspelled(key K, value V, isRow bool) string {
 		// Integers and UUIDs have one spelling, so another value is usually the id of a related row, or a column that the loader has
 		// not read. But GORM leaves a zero out of a condition, and then returns any row.
 		if p.inKey.class != classText && p.inValue.class != classText {
-			isColumn := isRow || strings.HasSuffix(strings.ToLower(p.column), "id")
+			isColumn := isRow || strings.EqualFold(p.column, "id")
 			isWrong = isColumn && isZero(asked) && !isZero(stored)
 		}
 		if isWrong {

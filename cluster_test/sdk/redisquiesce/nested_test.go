@@ -16,7 +16,6 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
@@ -272,7 +271,7 @@ func TestNested_LargeBatchIsNeverStaleAndIsCachedInParts(t *testing.T) {
 	}
 }
 
-func TestNested_OnlyTheBatchThatInheritsTooManyKeysIsSplit(t *testing.T) {
+func TestNested_BatchesGrowAgainAfterOneHasInheritedTooManyKeys(t *testing.T) {
 	t.Parallel()
 	b := newBounded(t)
 	users := b.numbers(redisquiesce.MaxStale(0))
@@ -280,11 +279,8 @@ func TestNested_OnlyTheBatchThatInheritsTooManyKeysIsSplit(t *testing.T) {
 
 	// The teams below 2 have 129 members each, and all others have one.
 	var batches []int
-	var errSecondLoad error
 	loadTeams := func(ctx context.Context, ids []int) (map[int]int64, error) {
-		if batches = append(batches, len(ids)); len(batches) > 1 && errSecondLoad != nil {
-			return nil, errSecondLoad
-		}
+		batches = append(batches, len(ids))
 		sizes := map[int]int64{}
 		for _, id := range ids {
 			members := []int{0}
@@ -303,68 +299,23 @@ func TestNested_OnlyTheBatchThatInheritsTooManyKeysIsSplit(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		ids         []int
-		err         error
 		wantBatches []int
 	}{
-		{"two large teams", idsBelow(2), nil, []int{2, 1, 1}},
-		{"the same again", idsBelow(2), nil, nil},
-		{"a page of small teams", idsBelow(102)[2:], nil, []int{100}},
-		{"two large teams, and a failing second load", idsBelow(2), errDown, []int{2, 1}},
+		{"two large teams", idsBelow(2), []int{2}},
+		{"the same again", idsBelow(2), []int{1, 1}},
+		{"and again", idsBelow(2), nil},
+		{"a page of small teams", idsBelow(102)[2:], []int{1, 99}},
+		{"the next page", idsBelow(202)[102:], []int{100}},
 	} {
-		if c.err != nil {
-			b.server.Do("DEL", "team:0", "team:1")
-		}
-		batches, errSecondLoad = nil, c.err
+		batches = nil
 		got, err := teams.GetMany(t.Context(), c.ids, loadTeams)
 		if err != nil || len(got) != len(c.ids) || !slices.Equal(batches, c.wantBatches) {
 			t.Errorf("%s: got %d values from the batches %v, want %d from %v: %v", c.name, len(got), batches, len(c.ids), c.wantBatches, err)
 		}
 	}
-	if n := b.said("loaded again in parts"); n != 1 {
+	if n := b.said("uses smaller batches"); n != 1 {
 		t.Errorf("the log has %d warnings, want 1", n)
 	}
-}
-
-func TestNested_BatchWhoseValuesInheritTheSameKeysIsSplitTwiceAtMost(t *testing.T) {
-	t.Parallel()
-	s := newStore(t)
-	cache := s.process(redisquiesce.LeaseFor(time.Hour))
-	categories := newCounters(t, cache, s.prefix+"category:{id}", new(row).load)
-	posts := newCounters(t, cache, s.prefix+"post:{id}", categories.Get)
-
-	const keys = 16
-	calls := 0
-	_, err := posts.GetMany(t.Context(), idsBelow(keys), func(ctx context.Context, _ []int) (map[int]int64, error) {
-		calls++
-		_, err := categories.GetMany(ctx, idsBelow(300), nil)
-		return nil, err
-	})
-	if want := 1 + 2 + keys; calls != want || err != nil {
-		t.Errorf("the loader was called %d times, want %d: %v", calls, want, err)
-	}
-}
-
-func TestNested_BatchWithoutTimeForASplitIsStoredInTheBackground(t *testing.T) {
-	t.Parallel()
-	s := newStore(t)
-	cache := s.process()
-	users := newCounters(t, cache, s.prefix+"user:{id}", new(row).load)
-	teams := newCounters(t, cache, s.prefix+"team:{id}", users.Get)
-	_, err := users.GetMany(t.Context(), idsBelow(300), nil)
-	must(t, err)
-
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
-	defer cancel()
-	calls := 0
-	_, err = teams.GetMany(ctx, idsBelow(2), func(ctx context.Context, _ []int) (map[int]int64, error) {
-		calls++
-		time.Sleep(3100 * time.Millisecond)
-		return users.GetMany(ctx, idsBelow(300), nil)
-	})
-	if calls != 1 || err != nil {
-		t.Errorf("the loader was called %d times, want once: %v", calls, err)
-	}
-	harness.Until(t, "both teams to be stored", func() bool { return s.do("EXISTS", s.prefix+"team:0", s.prefix+"team:1") == int64(2) })
 }
 
 func TestNested_InnerCacheStaysStrictAndAnotherClientIsNotTrusted(t *testing.T) {
