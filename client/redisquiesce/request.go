@@ -55,6 +55,7 @@ type valueType struct {
 
 	batchKeysMax atomic.Int64 // see fitBatches; 0 until a batch has inherited too many keys
 
+	swingsInSize  fallback // batches have overflowed more than once, so they do not grow
 	recursive     fallback // a loader has read its own cache
 	inheritsBytes fallback // a lineage has had a key of Fetch
 
@@ -66,14 +67,17 @@ type valueType struct {
 func (t *valueType) fitBatches(keys int, inherited *lineage) {
 	const grownKeysMax = lineageKeysMax * 7 / 8 // the next values may inherit a little more
 
-	// A batch that was only halved inherits more than a quarter, so the size does not swing.
+	// A batch that was only halved inherits more than a quarter, if its values are alike.
 	isFarTooSmall := int64(keys) == t.batchKeysMax.Load() && len(inherited.keys) <= lineageKeysMax/4
 	switch {
 	case inherited.partial && keys > 1:
-		t.batchKeysMax.Store(int64(keys / 2))
+		half := int64(keys / 2)
+		if former := t.batchKeysMax.Swap(half); former != 0 && former != half {
+			t.swingsInSize.begin(loaderHabitFor)
+		}
 		t.warn("a batch is not cached, because its loader reads too many cached keys; GetMany uses smaller batches while that lasts", "",
 			"limit", lineageKeysMax)
-	case isFarTooSmall:
+	case isFarTooSmall && !t.swingsInSize.applies():
 		t.batchKeysMax.Store(int64(min(FetchKeysMax, keys*grownKeysMax/max(1, len(inherited.keys)))))
 	}
 }

@@ -306,7 +306,13 @@ func TestNested_BatchesGrowAgainAfterOneHasInheritedTooManyKeys(t *testing.T) {
 		{"and again", idsBelow(2), nil},
 		{"a page of small teams", idsBelow(102)[2:], []int{1, 99}},
 		{"the next page", idsBelow(202)[102:], []int{100}},
+		{"the large teams after a change", idsBelow(2), []int{2}},
+		{"two small teams in between", idsBelow(204)[202:], []int{1, 1}},
+		{"the large teams again", idsBelow(2), []int{1, 1}},
 	} {
+		if strings.HasSuffix(c.name, "after a change") {
+			b.server.Do("DEL", "team:0", "team:1")
+		}
 		batches = nil
 		got, err := teams.GetMany(t.Context(), c.ids, loadTeams)
 		if err != nil || len(got) != len(c.ids) || !slices.Equal(batches, c.wantBatches) {
