@@ -25,6 +25,8 @@ type gauge struct {
 
 	mu        sync.Mutex
 	latencies map[string][]latencyReading // by target; the oldest is the lowest
+
+	saturatedSince sync.Map // by target, the time.Time of the first reading that was not taken for distance
 }
 
 type latencyReading struct {
@@ -77,8 +79,12 @@ func (g *gauge) usualLatency(ctx context.Context, target string, latency time.Du
 	// With nothing to compare it to, a slow reading may mean distance or load, and a new leader often begins under load.
 	isAmbiguous := latency > g.config.TargetLatencyMax && !g.hasRecentReading(target, now)
 	if isAmbiguous && g.isSaturated != nil && g.isSaturated(ctx, target) {
-		return 0
+		since, _ := g.saturatedSince.LoadOrStore(target, now.at)
+		if now.at.Sub(since.(time.Time)) <= usualLatencyFor { // a load that lasts becomes usual, as under any other leader
+			return 0
+		}
 	}
+	g.saturatedSince.Delete(target)
 
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -72,6 +72,20 @@ func TestGauge_NewLeaderDoesNotTakeLoadForDistance(t *testing.T) {
 	expect("")
 }
 
+func TestGauge_LoadThatLastsBecomesUsualForANewLeaderToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const latency = 60 * time.Millisecond
+		g := &gauge{config: Default(), log: newTestLog(), latencies: map[string][]latencyReading{},
+			isSaturated: func(context.Context, string) bool { return true }}
+		for _, want := range []time.Duration{0, 0, latency} {
+			if got := g.usualLatency(t.Context(), "cache", latency); got != want {
+				t.Errorf("the usual latency is %s, want %s", got, want)
+			}
+			time.Sleep(usualLatencyFor * 2 / 3)
+		}
+	})
+}
+
 func TestGauge_DistanceIsNotLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &gauge{config: Default(), log: newTestLog(), latencies: map[string][]latencyReading{}}
