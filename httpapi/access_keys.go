@@ -66,28 +66,31 @@ func hideKeysOfCleanup(x *api.Cleanup) {
 	}
 }
 
-// auditEntryShown hides the keys in an entry of the audit log, unless the caller may see them.
+// auditEntryShown hides the keys in an entry of the audit log, unless the caller may see them. The stored entries have no field for a
+// key, so it is found by its separator. A text without the separator is hidden whole.
 func (v view) auditEntryShown(a api.AuditEntry) api.AuditEntry {
 	switch family, _, _ := strings.Cut(a.Action, "."); {
 	case family == "keys": // its subject is CACHE KEY
-		if cache, _, hasKey := strings.Cut(a.Subject, " "); hasKey && !v.showsKeysOf(cache) {
-			a.Subject = cache + " " + text.Hidden
+		a.Subject = v.keysShown(a.Subject, " ")
+	case family == "cleanups", a.Action == "outbox.replay", a.Action == "outbox.discard": // its details end in NAME: KEYS
+		a.Details = slices.Clone(a.Details) // the slice belongs to the state
+		for i, detail := range a.Details {
+			a.Details[i] = v.keysShown(detail, ": ")
 		}
-	case family == "cleanups", a.Action == "outbox.replay", a.Action == "outbox.discard":
-		a.Details = v.auditDetailsShown(a.Details)
 	}
 	return a
 }
 
-// auditDetailsShown takes details that end in "NAME: KEYS", where NAME is that of a cache or a target.
-func (v view) auditDetailsShown(details []string) (shown []string) {
-	for _, detail := range details {
-		about, _, hasKeys := strings.Cut(detail, ": ")
-		name := about[strings.LastIndexByte(about, ' ')+1:]
-		if hasKeys && !v.showsKeysOf(name) {
-			detail = about + ": " + text.Hidden
-		}
-		shown = append(shown, detail)
+// keysShown takes a text in which the name of a cache or a target is followed by the separator and keys.
+func (v view) keysShown(stored, separator string) string {
+	about, _, hasSeparator := strings.Cut(stored, separator)
+	name := about[strings.LastIndexByte(about, ' ')+1:]
+
+	switch {
+	case v.showsKeysOf(name):
+		return stored
+	case hasSeparator:
+		return about + separator + text.Hidden
 	}
-	return shown
+	return text.Hidden
 }

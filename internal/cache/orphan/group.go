@@ -12,6 +12,9 @@ import (
 const (
 	examplesMax     = 5
 	exampleBytesMax = 60
+
+	// beforeExamples is also how [WithoutExamples] finds the keys in stored sentences, so it must never change.
+	beforeExamples = " without a row"
 )
 
 // Group counts keys of one class.
@@ -37,7 +40,7 @@ func Example(key string) string { return text.Clip(text.Escape(secret.MaskKey(ke
 
 // String returns the number of the keys with their examples.
 func (g Group) String() string {
-	counted := text.Count(g.Keys, "key") + " without a row"
+	counted := text.Count(g.Keys, "key") + beforeExamples
 	switch examples := strings.Join(g.Examples, ", "); {
 	case examples == "":
 		return counted
@@ -49,7 +52,7 @@ func (g Group) String() string {
 }
 
 // examples matches the examples of [Group.String]. A key can contain a parenthesis, so it matches up to the last one.
-var examples = regexp.MustCompile(`(?s)( without a row) \(.*\)`)
+var examples = regexp.MustCompile(`(?s)(` + beforeExamples + `) \(.*\)`)
 
 // WithoutExamples removes the keys of a [Group] from a sentence, for a reader who may not see keys.
 func WithoutExamples(sentence string) string { return examples.ReplaceAllString(sentence, "$1") }

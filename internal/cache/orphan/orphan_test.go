@@ -127,3 +127,20 @@ func TestExample_HidesSecretsAndAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestWithoutExamples_LeavesNoKeyInAnySentenceOfAGroup(t *testing.T) {
+	t.Parallel()
+	for _, keys := range []int{1, examplesMax, examplesMax + 1} {
+		var group Group
+		for i := range keys {
+			group.Add("plum (" + strings.Repeat("a", i) + ") plum")
+		}
+
+		counted := Group{Keys: group.Keys}
+		for with, without := range map[string]string{group.String(): counted.String(), group.Outlook(MissedChanges): counted.Outlook(MissedChanges)} {
+			if got := WithoutExamples(with); got != without || !strings.Contains(with, "plum") {
+				t.Errorf("%q: got %q, want %q", with, got, without)
+			}
+		}
+	}
+}
