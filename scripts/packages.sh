@@ -287,7 +287,7 @@ unpacked() (
 	folder=$(packages_folder)/$1
 	program=$folder/run
 	if [[ -x $program ]]; then readlink -f "$program" && return; fi
-	if [[ $1 == mysql-8.* ]]; then
+	if [[ $1 == mysql-8.* || $1 == redis-8.* ]]; then
 		unpacker=unpack_conda
 		conda_client >/dev/null || {
 			say "$1 comes from conda-forge, and needs micromamba, mamba or conda on PATH."
@@ -315,10 +315,12 @@ unpacked() (
 
 conda_client() { type -P micromamba || type -P mamba || type -P conda; }
 
-# unpack_conda KIND takes a version of MySQL that Debian lacks from conda-forge.
+# unpack_conda KIND takes a version of MySQL or Redis that Debian lacks from conda-forge.
 unpack_conda() {
-	download_conda "$folder" "mysql-server=${1#mysql-}" || return 1
-	ln -sfn root/bin/mysqld "$folder/run"
+	local server=redis-server
+	[[ $1 != mysql-* ]] || server=mysqld
+	download_conda "$folder" "${1%-*}-server=${1#*-}" || return 1
+	ln -sfn "root/bin/$server" "$folder/run"
 	[[ -x $folder/run ]]
 }
 

@@ -21,7 +21,7 @@ readonly MATRIX='mariadb-10.11 redis-7
 mariadb-11.8 redis-8
 mysql valkey
 mysql-8.0 redis-7
-mysql-8.4 redis-8 --io-threads 4' # see unpack in packages.sh; further words are options of Redis
+mysql-8.4 redis-8.8 --io-threads 4' # see unpack in packages.sh; further words are options of Redis
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
 readonly SLOWEST=(./cluster_test ./cluster_test/{ordinary,lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/replica/...
 	./httpapi ./internal/mysql ./internal/reaper)

@@ -122,7 +122,8 @@ func TestFeed_GivesUpOnAReportThatNeverEnds(t *testing.T) {
 	}
 }
 
-// With I/O threads, Redis 8 can acknowledge a write, and reply on another connection, before it reports the key.
+// With I/O threads, Redis 8.8 can acknowledge a write, and reply on another connection, before it reports the key. Redis 8.0 did
+// not do so in this test.
 func TestFeed_PollHasEveryAcknowledgedWriteWithIOThreads(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
