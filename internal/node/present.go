@@ -97,7 +97,7 @@ func (p *present) Key(ctx context.Context, m fsm.Mapping, key []json.RawMessage)
 }
 
 func (p *present) Keys(ctx context.Context, m fsm.Mapping, e httpapi.RowKeys) ([]string, error) {
-	return withCatalog(p, func(w *work) ([]string, error) { return w.mappings.Keys(ctx, m, catalog.RowKeys(e)) })
+	return withCatalog(p, func(w *work) ([]string, error) { return w.mappings.RequestKeys(ctx, m, catalog.RowKeys(e)) })
 }
 
 func (p *present) Look(ctx context.Context, m fsm.Mapping, key string) (api.KeyCheck, error) {

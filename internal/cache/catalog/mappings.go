@@ -42,6 +42,7 @@ type Mappings struct {
 	Claims *claim.Keeper // set before the first use; nil: the caches of others are not looked for
 
 	takingOver bool
+	forRequest bool
 	servers    Servers
 	log        leader.Store
 	compiled   *mapping.Cache

@@ -36,6 +36,13 @@ func (m Mappings) Keys(ctx context.Context, record fsm.Mapping, e RowKeys) ([]st
 	return keys, err
 }
 
+// RequestKeys is [Mappings.Keys] for an event in a request to the API, which refuses a key of more than [api.PKBytesMax] bytes. A text
+// of more than 255 characters is left out of such a key, so that the row's other keys are still invalidated.
+func (m Mappings) RequestKeys(ctx context.Context, record fsm.Mapping, e RowKeys) ([]string, error) {
+	m.forRequest = true
+	return m.Keys(ctx, record, e)
+}
+
 func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	rule, err := m.compile(record)
 	if err != nil {
@@ -113,8 +120,11 @@ func (m Mappings) canonical(rule *mapping.Mapping, k namedKey) (string, error) {
 
 	// Nearly all keys suit every level, which takes some time to find out.
 	if tuple != nil && rule.WhyNoEvent(rule.EventKey(tuple), fsm.LongPKBytesMax) != "" {
-		if why := rule.WhyNoEvent(rule.EventKey(tuple), max(fsm.LongPKBytesMax, fsm.PKBytesMaxAt(levelOf(m.log)))); why != "" {
+		key := rule.EventKey(tuple)
+		if why := rule.WhyNoEvent(key, max(fsm.LongPKBytesMax, fsm.PKBytesMaxAt(levelOf(m.log)))); why != "" {
 			err = &mapping.KeyError{Part: -1, Reason: why}
+		} else if m.forRequest && len(key) > api.PKBytesMax {
+			err = &mapping.KeyError{Part: -1, Reason: rule.WhyNoEvent(key, api.PKBytesMax)}
 		}
 	}
 
