@@ -126,9 +126,17 @@ func movedColumnCases() []limitCase {
 		change: []string{"ALTER TABLE items CONVERT TO CHARACTER SET utf8mb4", "UPDATE items SET v = 2 WHERE slug = 'a'"},
 		rows:   `SELECT slug, CONCAT('"v":', v) FROM items`, way: api.WayBinlog}
 
-	behindCheck := harmful("a column before the key is dropped, and the check of the table sees it first", "ALTER TABLE items DROP note, ADD extra INT")
-	behindCheck.schema = append(slices.Clip(table), "ALTER TABLE items MODIFY note INT FIRST")
-	behindCheck.isCheckedFirst = true
+	behindCheck := func(change string, statements ...string) limitCase {
+		c := harmful("a column before the key is "+change+", and the check of the table sees it first", statements...)
+		c.schema = append(slices.Clip(table), "ALTER TABLE items MODIFY note INT FIRST")
+		c.isCheckedFirst = true
+		return c
+	}
+	whileRunning := func(c limitCase) limitCase {
+		c.onlyStopped = false
+		c.way = api.WayBinlog
+		return c
+	}
 
 	return []limitCase{converted,
 		migration("a column is dropped and added again", "ALTER TABLE items DROP note", "ALTER TABLE items ADD note INT"),
@@ -136,7 +144,9 @@ func movedColumnCases() []limitCase {
 		migration("a column is replaced by a copy", "ALTER TABLE items ADD copy BIGINT AFTER note", "UPDATE items SET copy = note",
 			"ALTER TABLE items DROP note", "ALTER TABLE items RENAME COLUMN copy TO note"),
 
-		behindCheck,
+		behindCheck("dropped", "ALTER TABLE items DROP note, ADD extra INT"),
+		whileRunning(behindCheck("moved behind it", "ALTER TABLE items MODIFY note INT AFTER id")),
+		whileRunning(behindCheck("dropped and added again", "ALTER TABLE items DROP note", "ALTER TABLE items ADD note INT")),
 		harmful("a column is moved before the key", "ALTER TABLE items MODIFY note INT FIRST"),
 		harmful("a column is moved before the key and back", "ALTER TABLE items MODIFY note INT FIRST", "DELETE FROM items WHERE id = 3",
 			"ALTER TABLE items MODIFY note INT AFTER id"),

@@ -220,7 +220,7 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 		}
 
 		if t.describedBy == (Offset{}) && !t.isAheadOfStream && t.remembered == nil {
-			t.remembered = ownNames(rule.TableColumns())
+			t.remembered = t.formerColumns(rule)
 		}
 
 		uses := usedColumns(rule.Spec())
@@ -240,11 +240,23 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 	return p.track(ctx)
 }
 
-func ownNames(columns []mapping.Column) (names []string) {
-	for _, c := range columns {
-		if c.Table == "" {
-			names = append(names, strings.ToLower(c.Name))
+// formerColumns returns the names of the table's columns as a mapping knows them. It returns nil if the mapping has the present columns,
+// because a check of the table may have stored them after statements that the stream has yet to read.
+func (t *shape) formerColumns(rule *mapping.Mapping) (names []string) {
+	isPresent := true
+	for _, c := range rule.TableColumns() {
+		if c.Table != "" {
+			continue
 		}
+
+		name := strings.ToLower(c.Name)
+		now, exists := t.columns[name]
+		isPresent = isPresent && exists && now.index == len(names) && now.Type == c.Type
+		names = append(names, name)
+	}
+
+	if isPresent && len(names) == len(t.columns) {
+		return nil
 	}
 	return names
 }

@@ -218,10 +218,15 @@ func (t *watched) keepsPlaces(e effect) bool {
 		return false
 	}
 
-	// A check of the table may have updated the mapping already, which then knows nothing of the column that has gone.
+	// A check of the table may have updated the mapping already, which then knows nothing of a column's former place.
 	isUnknown := func(name string) bool { return !slices.Contains(t.remembered, name) }
 	if slices.ContainsFunc(e.removed, isUnknown) {
 		return false
+	}
+	for i, name := range e.moved {
+		if at := slices.Index(t.remembered, name); at > 0 && t.remembered[at-1] == e.anchors[i] {
+			return false
+		}
 	}
 
 	leading := t.remembered[:last+1]
