@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
 )
 
@@ -48,7 +49,5 @@ func TestTask_BacklogOfAnotherTargetHoldsUpOnlyItsOwnMappings(t *testing.T) {
 	if p := w.ended(w.start(fsm.ReconciliationDryRun, 0, 0)); p.Counts.Equal != 100 {
 		t.Errorf("got %+v, want 100 equal rows", p)
 	}
-	if first := task.Progress()[0]; first.Throttled != "backlog 2 > 1" {
-		t.Errorf(`got %+v, want it to be throttled by "backlog 2 > 1"`, first)
-	}
+	harness.Until(t, `the first one is throttled by "backlog 2 > 1"`, func() bool { return task.Progress()[0].Throttled == "backlog 2 > 1" })
 }

@@ -73,6 +73,9 @@ func TestTwin_MySQLThatHasLostACommitIsRepaired(t *testing.T) {
 			}
 			w.store("items:2")
 
+			// A barrier may miss a server that was replaced within three seconds, and a fast machine restores this one sooner.
+			w.pair.KillMySQL()
+			time.Sleep(3 * time.Second)
 			restore()
 			if c.paused {
 				w.quiesce("outbox resume --source main")

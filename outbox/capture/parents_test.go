@@ -192,6 +192,7 @@ func TestParents_ThatAreTooManyToWaitForCauseARepairThatSparesOrphans(t *testing
 	w := newWorld(t, usersTable, articlesTable, fill("users", 1_000), "INSERT INTO users (id) SELECT a.id * 1000 + b.id FROM users a, users b WHERE a.id < 110",
 		"INSERT INTO articles SELECT id, id FROM users")
 	w.put(withParent("users", map[string]string{"user_id": "id"}, "name"))
+	w.lookupsWithin = time.Nanosecond // a fast machine would find many children at once, and the other parents would fit
 	w.start()
 	w.expect("")
 
