@@ -132,9 +132,13 @@ func TestRule_TheSameDeclarationGivesTheSameMapping(t *testing.T) {
 			}
 			file := h.request("-f {" + settings + "}")
 			file.Exclude = []string{excluded}
-			want := outcome(mapping.Spec{}, h.plan(h.request(flags)))
+			outcomeOf := func(r api.CacheRequest) string { // an example in a refusal is a flag or a field, as the user has written
+				result, _, _ := strings.Cut(outcome(mapping.Spec{}, h.plan(r)), ", as in ")
+				return result
+			}
+			want := outcomeOf(h.request(flags))
 			for _, r := range []api.CacheRequest{file, h.request("apply {" + settings + ", exclude: " + excluded + "}")} {
-				if got := outcome(mapping.Spec{}, h.plan(r)); got != want {
+				if got := outcomeOf(r); got != want {
 					h.fail("%s gives\n%s\nbut %s gives\n%s", flags, want, encoded(r), got)
 				}
 			}
