@@ -11,6 +11,7 @@ import (
 
 const (
 	staff     = "cluster_test/libraries/staff"
+	reader    = "cluster_test/libraries/reader"
 	oldClient = "cluster_test/releases/testdata/client"
 )
 
@@ -22,7 +23,7 @@ func TestPrograms_OfThePresentSourcesBuild(t *testing.T) {
 	t.Parallel()
 	for _, folder := range []string{
 		"cmd/node", "cmd/quiesce", "cmd/quiesce-node", "examples/orders", "examples/frameworks/nethttp", "cluster_test/rolling/app",
-		"cluster_test/stopping/shop", "cluster_test/stopping/worker", "cluster_test/libraries/shop", staff,
+		"cluster_test/stopping/shop", "cluster_test/stopping/worker", "cluster_test/libraries/shop", staff, reader,
 	} {
 		harness.Build(t, "", folder)
 	}
@@ -35,6 +36,17 @@ func TestPrograms_OfTheOldestAndTheNewestReleaseBuild(t *testing.T) {
 	t.Parallel()
 	buildReleases(t, "51764f6", harness.LastRelease)
 	harness.Build(t, harness.Checkout(t, harness.LastRelease), staff)
+}
+
+func TestPrograms_WithEarlierTypedCachesBuild(t *testing.T) {
+	tier.BuildStep(t)
+	tier.Full(t)
+	t.Parallel()
+	for _, commit := range []string{"78b3b0cc", "d2ee4c14"} {
+		sources := harness.Checkout(t, commit)
+		harness.Build(t, sources, staff)
+		harness.BuildAgainst(t, sources, reader)
+	}
 }
 
 func TestPrograms_OfOtherProjectsAreFetched(t *testing.T) {
