@@ -148,7 +148,11 @@ func (r *ageRun) endure(fault string) string {
 	renewed := slices.ContainsFunc(r.readsSince(began.Add(ageBound+time.Second)), func(read aging.Read) bool {
 		return !read.Strict && read.Hit && read.Age < ageBound
 	})
-	if oldest < ageBound/2 || !renewed {
+
+	// A value ages only from the next write on. A writer may wait for a barrier and pause for 2.4 s together, and the watermark may be a
+	// second old when the fault begins. With working deliveries, no value stays for nearly as long as the rest of the bound.
+	const oldestMin = ageBound - 3500*time.Millisecond
+	if oldest < oldestMin || !renewed {
 		r.complain("%s: the oldest read was %s old, and a value was renewed: %t", fault, oldest, renewed)
 	}
 	return fmt.Sprintf("%s: the oldest read was %s old", fault, oldest.Round(time.Millisecond))
