@@ -20,8 +20,9 @@ const (
 
 // Some triggers cut the values of a key to these lengths.
 const (
-	TriggerRunesKept = keyTextRunesMax + 1
-	TriggerBytesKept = 512
+	TriggerRunesKept     = keyTextRunesMax + 1
+	TriggerLongRunesKept = adoptedTextRunesMax + 1
+	TriggerBytesKept     = 512
 )
 
 // WhyCut returns why a key that a trigger has reported may be only the beginning of the row's key, or "".

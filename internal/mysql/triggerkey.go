@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -11,8 +12,8 @@ const (
 	keyRunesKept = mapping.TriggerRunesKept // so that the application's statement does not fail for a longer text
 	keyBytesKept = mapping.TriggerBytesKept // the same for longer binary columns
 
-	// wholeRunesMax is the total length of key columns that certainly fit into a TEXT, even if each character needs an escape.
-	wholeRunesMax = 10_000
+	// longTextsMax is how many long texts certainly fit into the outbox table's TEXT, even if each character needs an escape.
+	longTextsMax = 3
 )
 
 // In these expressions for a part of a key, %s is the column. A check recognizes existing triggers by them, so a changed expression
@@ -43,23 +44,33 @@ func keyPart(c mapping.Column) string {
 	return ""
 }
 
-// ownArray is array for the three triggers on a mapping's own table. It cuts no text of an adopted cache, if the outbox table has room for
-// all. Checks compare the other triggers by their text, which must therefore stay as it is.
+// ownArray is array for the three triggers on a mapping's own table. In an adopted cache, it keeps as much of a long text as a key may
+// have. Checks compare the other triggers by their text, which must therefore stay as it is.
 func (w triggerWriter) ownArray(row string) string {
-	runes := 0
-	for _, name := range w.key {
-		runes += w.columns[name].Length
+	array := w.array(row)
+	isShort := func(name string) bool { c := w.columns[name]; return c.Base() != "varchar" || c.Length <= keyRunesKept }
+	long := slices.DeleteFunc(slices.Clone(w.key), isShort)
+	if !w.spec.keepsLongTexts || len(long) > longTextsMax {
+		return array
 	}
 
-	array := w.array(row)
-	for _, name := range w.key {
-		c := w.columns[name]
-		if w.spec.keepsLongTexts && c.Base() == "varchar" && c.Length > keyRunesKept && runes <= wholeRunesMax {
-			column := row + "." + quote(name)
-			array = strings.Replace(array, fmt.Sprintf(asText(), column), fmt.Sprintf(asPrinted, column), 1)
-		}
+	// A migration may widen the column, so even a text that fits now is cut.
+	for _, name := range long {
+		column := row + "." + quote(name)
+		array = strings.Replace(array, fmt.Sprintf(asText(), column), fmt.Sprintf("LEFT("+asPrinted+", %d)", column, mapping.TriggerLongRunesKept), 1)
 	}
 	return array
+}
+
+// ownTriggers returns the three triggers on a mapping's own table. Those that cut each text early may stay in their place, because the
+// repair after a replacement would delete the keys of an adopted cache.
+func (w triggerWriter) ownTriggers() []Trigger {
+	all := w.triggers()
+	w.spec.keepsLongTexts = false
+	for i, cutting := range w.triggers() {
+		all[i].toleratedBody = cutting.Body
+	}
+	return all
 }
 
 // fittingKeyParts returns the expressions that write each value of a key column correctly. New triggers get the first. Existing triggers

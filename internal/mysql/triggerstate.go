@@ -33,7 +33,8 @@ func (s *Source) triggers(ctx context.Context, mapping string) (map[string]store
 
 // same reports whether a stored trigger is the wanted one.
 func (s *Source) same(ctx context.Context, have storedTrigger, want Trigger) bool {
-	return have.Body == want.Body && have.Event == want.Event && have.Before == want.Before && s.sameTable(ctx, have.Table, want.Table)
+	bodyFits := have.Body == want.Body || (want.toleratedBody != "" && have.Body == want.toleratedBody)
+	return bodyFits && have.Event == want.Event && have.Before == want.Before && s.sameTable(ctx, have.Table, want.Table)
 }
 
 // TriggerState describes which triggers of a mapping exist, as far as the account may see them.
