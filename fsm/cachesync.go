@@ -120,7 +120,7 @@ type Mapping struct {
 	Adopted bool `cbor:"32,keyasint,omitempty" json:",omitempty"`
 	// Matched means that the leader has seen a key of each template in Redis.
 	Matched bool `cbor:"33,keyasint,omitempty" json:",omitempty"`
-	// HadOutbox means that the leader has read the outbox table while this revision existed.
+	// HadOutbox means that the leader has read the outbox table while this revision existed, and since its last gap.
 	HadOutbox bool `cbor:"55,keyasint,omitempty" json:",omitempty"`
 
 	File string `cbor:"34,keyasint,omitempty" json:",omitempty"` // the name of the file that has declared it
@@ -301,8 +301,8 @@ func (c ObserveTable) apply(s *cachesync) Result {
 		m.Origin = c.Origin
 		s.mappings.set(c.Mapping, m)
 	}
-	if c.HadOutbox {
-		m.HadOutbox = true
+	if c.HadOutbox || (m.HadOutbox && c.Miss != "") {
+		m.HadOutbox = c.HadOutbox
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.Spotted != nil {

@@ -15,7 +15,7 @@ import (
 // it disappears, which keeps their barriers false, and one repair when it returns.
 //
 // Direct and prepared events need no such table. So a new leader that finds none gives a gap only to the caches whose record shows that
-// they have had it.
+// they have had it. The gap ends that record, so a cache that does without the table needs only one repair.
 
 // A later leader recognizes the gap and the need by these texts, so they are part of the stored format and must never change.
 const (
