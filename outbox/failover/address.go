@@ -84,7 +84,12 @@ func (t *Task) checkAddress(ctx context.Context, name serverName, within time.Du
 		a.asked = time.Now()
 		bounded, cancel := context.WithTimeout(ctx, addressTimeout*t.config.CallTimeout)
 		defer cancel()
-		if err := a.follow(bounded); ctx.Err() == nil {
+		err := a.follow(bounded)
+
+		// A socket reports the caller's deadline a moment before the context does, and that is no failure of the server.
+		deadline, hasDeadline := ctx.Deadline()
+		hasTimeLeft := !hasDeadline || time.Now().Before(deadline)
+		if ctx.Err() == nil && hasTimeLeft {
 			a.note(err)
 			t.Incidents.Note(incident.Attempt{Kind: name.kind, Server: name.name, Activity: incident.Connecting}, err)
 		}
