@@ -17,6 +17,7 @@ import (
 func (s *Stream) judge(e effect, t *watched, next *shape) {
 	if !t.ahead(&s.current) {
 		t.remembered = slices.SortedFunc(maps.Keys(t.columns), func(a, b string) int { return t.columns[a].index - t.columns[b].index })
+		t.unchanged = nil
 	}
 
 	v := s.verdictOn(e, next)
@@ -26,6 +27,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 	next.inserted = slices.Concat(next.inserted, e.inserted)
 	if e.understood && t.keepsPlaces(e) {
 		next.remembered = slices.Concat(t.remembered, e.added)
+		next.unchanged = t.unchanged
 	}
 
 	for _, m := range t.mappings {
@@ -220,7 +222,7 @@ func (t *watched) keepsPlaces(e effect) bool {
 
 	// A check of the table may have updated the mapping already, which then knows nothing of a column's former place.
 	isUnknown := func(name string) bool { return !slices.Contains(t.remembered, name) }
-	if slices.ContainsFunc(e.removed, isUnknown) {
+	if slices.ContainsFunc(e.removed, isUnknown) || overlap(slices.Concat(e.removed, e.moved), t.unchanged) {
 		return false
 	}
 	for i, name := range e.moved {
