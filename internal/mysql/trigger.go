@@ -76,8 +76,6 @@ type Trigger struct {
 	Before bool
 	Table  string
 	Body   string
-
-	toleratedBody string // an existing trigger with this body is not replaced; may be empty
 }
 
 // Statement returns the statement that creates the trigger. It contains semicolons, so a client that splits its input
@@ -219,7 +217,7 @@ func (s *Source) planTriggers(ctx context.Context, spec TriggerSpec, cascades []
 			return TriggerPlan{}, fmt.Errorf("source %s: %w: it may not see the columns of foreign key %s: grant it SELECT on table %s", s.name, ErrDenied, k.Constraint, k.Table)
 		}
 	}
-	return TriggerPlan{Triggers: append(writer.ownTriggers(), writer.cascadeTriggers(cascades)...), Cascades: cascades, mapping: spec.Mapping}, nil
+	return TriggerPlan{Triggers: append(writer.triggers(), writer.cascadeTriggers(cascades)...), Cascades: cascades, mapping: spec.Mapping}, nil
 }
 
 // triggerWriter generates the triggers of one mapping.

@@ -25,6 +25,8 @@ const (
 
 func asText() string { return fmt.Sprintf("LEFT(CONVERT(%%s USING utf8mb4), %d)", keyRunesKept) }
 
+func asLongText() string { return fmt.Sprintf("LEFT(%s, %d)", asPrinted, mapping.TriggerLongRunesKept) }
+
 func asHex(bytesKept int) string {
 	return fmt.Sprintf("CONVERT(LOWER(HEX(LEFT(%%s, %d))) USING utf8mb4)", bytesKept)
 }
@@ -57,20 +59,17 @@ func (w triggerWriter) ownArray(row string) string {
 	// A migration may widen the column, so even a text that fits now is cut.
 	for _, name := range long {
 		column := row + "." + quote(name)
-		array = strings.Replace(array, fmt.Sprintf(asText(), column), fmt.Sprintf("LEFT("+asPrinted+", %d)", column, mapping.TriggerLongRunesKept), 1)
+		array = strings.Replace(array, fmt.Sprintf(asText(), column), fmt.Sprintf(asLongText(), column), 1)
 	}
 	return array
 }
 
-// ownTriggers returns the three triggers on a mapping's own table. Those that cut each text early may stay in their place, because the
-// repair after a replacement would delete the keys of an adopted cache.
-func (w triggerWriter) ownTriggers() []Trigger {
-	all := w.triggers()
-	w.spec.keepsLongTexts = false
-	for i, cutting := range w.triggers() {
-		all[i].toleratedBody = cutting.Body
-	}
-	return all
+// withShortTexts returns a trigger's body as it would be without the longer texts of ownArray. A trigger is not replaced only for that
+// difference, because the repair after a replacement would delete the keys of an adopted cache.
+func withShortTexts(body string) string {
+	longBegin, longEnd, _ := strings.Cut(asLongText(), "%s")
+	shortBegin, shortEnd, _ := strings.Cut(asText(), "%s")
+	return strings.NewReplacer(longBegin, shortBegin, longEnd, shortEnd).Replace(body)
 }
 
 // fittingKeyParts returns the expressions that write each value of a key column correctly. New triggers get the first. Existing triggers

@@ -37,18 +37,31 @@ func TestTriggers_OfAnAdoptedCacheKeepLongTextsAndFailNoWrite(t *testing.T) {
 }
 
 // New triggers would cause a repair, which deletes the keys of an adopted cache.
-func TestTriggers_ThatCutLongTextsAreNotReplacedForThat(t *testing.T) {
+func TestTriggers_AreNotReplacedOnlyForTheLengthOfTheirTexts(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t)
-	spec := f.adoptedPages("url")
-	f.apply(mysql.TriggerSpec{Mapping: spec.Mapping, Table: spec.Table, PrimaryKey: spec.PrimaryKey, KeyColumns: spec.KeyColumns, EveryUpdate: true})
+	for name, prepare := range map[string]func(fixture, mysql.TriggerSpec){
+		"those of an earlier release": func(f fixture, spec mysql.TriggerSpec) {
+			f.apply(mysql.TriggerSpec{Mapping: spec.Mapping, Table: spec.Table, PrimaryKey: spec.PrimaryKey, KeyColumns: spec.KeyColumns, EveryUpdate: true})
+		},
+		"a narrowed column": func(f fixture, spec mysql.TriggerSpec) {
+			f.apply(spec)
+			f.exec("ALTER TABLE pages MODIFY url VARCHAR(200)")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t)
+			spec := f.adoptedPages("url")
+			prepare(f, spec)
 
-	schema := f.schema()
-	plan, err := schema.PlanTriggers(t.Context(), spec)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if made, err := schema.ApplyTriggers(t.Context(), plan); err != nil || len(made) != 0 {
-		t.Errorf("got the new triggers %v and %v, want none", made, err)
+			schema := f.schema()
+			plan, err := schema.PlanTriggers(t.Context(), spec)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if made, err := schema.ApplyTriggers(t.Context(), plan); err != nil || len(made) != 0 {
+				t.Errorf("got the new triggers %v and %v, want none", made, err)
+			}
+		})
 	}
 }

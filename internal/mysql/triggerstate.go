@@ -33,7 +33,7 @@ func (s *Source) triggers(ctx context.Context, mapping string) (map[string]store
 
 // same reports whether a stored trigger is the wanted one.
 func (s *Source) same(ctx context.Context, have storedTrigger, want Trigger) bool {
-	bodyFits := have.Body == want.Body || (want.toleratedBody != "" && have.Body == want.toleratedBody)
+	bodyFits := withShortTexts(have.Body) == withShortTexts(want.Body)
 	return bodyFits && have.Event == want.Event && have.Before == want.Before && s.sameTable(ctx, have.Table, want.Table)
 }
 
