@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // The backlog of a mapping is all that waits for delivery: events, repeats, dead letters and prepared events. Each names its row by
@@ -72,11 +73,11 @@ func (s *cachesync) carryBacklog(mapping string, b Backlog) {
 // translate returns the name of a row under the new revision, whose key may be [UnknownRow].
 func (b Backlog) translate(row RowRef) RowRef {
 	unknown := RowRef{Mapping: row.Mapping, PK: UnknownRow}
-	if b.Unreadable || len(row.PK) > translatedBytesMax {
+	var former []json.RawMessage
+	if b.Unreadable || json.Unmarshal([]byte(row.PK), &former) != nil || len(former) == 0 {
 		return unknown
 	}
-	var former []json.RawMessage
-	if err := json.Unmarshal([]byte(row.PK), &former); err != nil || len(former) == 0 {
+	if len(row.PK)-longTextBytes(former) > translatedBytesMax {
 		return unknown
 	}
 	parts := slices.Repeat([]string{noValue}, len(b.KeyParts))
@@ -86,6 +87,20 @@ func (b Backlog) translate(row RowRef) RowRef {
 		}
 	}
 	return RowRef{Mapping: row.Mapping, PK: "[" + strings.Join(parts, ",") + "]"}
+}
+
+// longTextBytes returns the size of the parts of a key that are texts of more than 255 characters, and so neither hexadecimal nor packed.
+// No entry before level 10 has such a part, so the logs of earlier releases replay as they did.
+func longTextBytes(parts []json.RawMessage) (size int) {
+	const shortTextRunesMax, hexDigits, packedMark = 255, "0123456789abcdef", "\x7f"
+	for _, part := range parts {
+		var text string
+		isLong := len(part) > shortTextRunesMax && json.Unmarshal(part, &text) == nil && utf8.RuneCountInString(text) > shortTextRunesMax
+		if isLong && strings.Trim(text, hexDigits) != "" && !strings.HasPrefix(text, packedMark) {
+			size += len(part)
+		}
+	}
+	return size
 }
 
 // translateEvents also replays the dead letters.

@@ -70,6 +70,25 @@ func TestBacklog_KeepsItsMeaningOrIsReplaced(t *testing.T) {
 	}
 }
 
+func TestBacklog_TranslatesOnlyThoseLongKeysThatNoReleaseHasLogged(t *testing.T) {
+	t.Parallel()
+	for part, isTranslated := range map[string]bool{
+		strings.Repeat("x", 256): true, strings.Repeat("я", 3072): true,
+		strings.Repeat("x", 255): false, strings.Repeat("я", 255): false, strings.Repeat("ab", 200): false, "\x7f" + strings.Repeat("x", 300): false,
+	} {
+		wantRemoved, wantAdded := UnknownRow, UnknownRow
+		if isTranslated {
+			wantRemoved, wantAdded = `["7"]`, `["7","`+part+`",`+noValue+`]`
+		}
+
+		row := RowRef{Mapping: "m", PK: `["7","` + part + `"]`}
+		removed, added := Backlog{KeyParts: []int{0}}.translate(row), Backlog{KeyParts: []int{0, 1, -1}}.translate(row)
+		if removed.PK != wantRemoved || added.PK != wantAdded {
+			t.Errorf("%.10q of %d bytes: got %.20q and %.20q, want %.20q and %.20q", part, len(part), removed.PK, added.PK, wantRemoved, wantAdded)
+		}
+	}
+}
+
 func TestBacklog_IsNotTranslatedByGuessing(t *testing.T) {
 	t.Parallel()
 	b := Backlog{KeyParts: []int{0}, Of: TokenMax}
