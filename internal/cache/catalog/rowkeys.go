@@ -162,7 +162,11 @@ func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMes
 		return "", err
 	}
 	if rule.Loose() && len(key) > 0 && len(key) < len(rule.KeyColumns()) {
-		return m.completeKey(ctx, m.rowsOf(record), rule, key)
+		whole, err := m.completeKey(ctx, m.rowsOf(record), rule, key)
+		if len(whole) > api.PKBytesMax { // as in RequestKeys
+			return cmp.Or(rule.UsablePart(whole), whole), err
+		}
+		return whole, err
 	}
 	return m.canonical(rule, namedKey{"pk", key})
 }
