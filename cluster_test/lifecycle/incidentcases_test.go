@@ -49,7 +49,8 @@ func incidents() []incident {
 			way: api.WayTrigger},
 		{name: "the password has expired", server: "source", says: "has expired; set a new one", cause: expirePassword},
 		{name: "failed logins have blocked the account", server: "source", says: "blocked after too many failed logins", cause: blockAccount},
-		{name: "the outbox table is locked", server: "source", says: "lock on the table quiesce_outbox", cause: lockOutbox, way: api.WayTrigger},
+		{name: "the outbox table is locked", server: "source", says: "lock on the table quiesce_outbox", cause: lockOutbox, way: api.WayTrigger,
+			quiet: true}, // a write would wait for the lock too
 		{name: "SELECT is revoked", server: "source", says: "denies the account a privilege", quotes: "SELECT command denied", everyDay: true,
 			before: alwaysReadRows, cause: revokeSelect},
 		{name: "SELECT is revoked before a repair", server: "source", says: "denies the account a privilege", quotes: "SELECT command denied",

@@ -192,7 +192,7 @@ func (s *scene) awaitText(what string, report func() string, parts ...string) st
 			return text
 		}
 		if time.Since(began) > time.Minute {
-			s.t.Fatalf("%s lacks one of %q:\n%s\nthe status is %+v", what, parts, text, s.status())
+			s.t.Fatalf("%s lacks one of %q:\n%s\nthe status is %s", what, parts, text, s.printing("cache status -o json")())
 		}
 	}
 }

@@ -209,7 +209,16 @@ func pipelineAfterChangeToBytes(s *scene) string {
 	deploy := s.deploy("item:" + id)
 
 	s.exec("ALTER TABLE items MODIFY id VARBINARY(36)", "UPDATE items SET id = UNHEX(REPLACE(id, '-', ''))", "ALTER TABLE items MODIFY id BINARY(16)")
-	s.awaitText("why", s.printing("why cache/items"), "is now binary(16)")
+
+	// Outdated triggers hide the question about the keys, and either may be noticed first.
+	why := func() string {
+		text := s.printing("why cache/items")()
+		if strings.Contains(text, "written for another type") {
+			s.quiesce("source triggers items --apply", 0)
+		}
+		return text
+	}
+	s.awaitText("why", why, "is now binary(16)")
 	for _, line := range []string{"", "", "keep: ['item:next']"} {
 		deploy(line)
 		if s.run(s.t, "quiesce cache wait --within 3s").Code == 0 {
@@ -219,17 +228,13 @@ func pipelineAfterChangeToBytes(s *scene) string {
 	}
 
 	const command = "quiesce cache add items --confirm-key-form"
-	s.awaitText("why", s.printing("why cache/items"), command)
+	s.awaitText("why", why, command)
 	s.run(s.t, command).Want(s.t, 0)
 	s.redis.Do("DEL", "item:"+id) // the application has gone over to the new form
 	s.redis.Do("SET", "item:"+strings.ReplaceAll(id, "-", ""), "opaque", "EX", 3600)
 	deploy("keep: ['item:next']")
-	if why := s.printing("why cache/items")(); strings.Contains(why, "written for another type") {
-		s.quiesce("source triggers items --apply", 0)
-	}
 	s.awaitText("the barrier", func() string {
-		return fmt.Sprint("answered: ", s.run(s.t, "quiesce cache wait --within 5s").Code == 0 || s.isHeldByRebuild("items"), "\n",
-			s.printing("why")())
+		return fmt.Sprint("answered: ", s.run(s.t, "quiesce cache wait --within 5s").Code == 0 || s.isHeldByRebuild("items"), "\n", why())
 	}, "answered: true")
 	return reported
 }

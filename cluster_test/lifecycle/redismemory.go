@@ -36,6 +36,7 @@ func (s *scene) usedMemory() int {
 func (s *scene) limitMemory(policy string, room int) (lift func()) {
 	server := s.redis
 	server.Do("CONFIG", "SET", "maxmemory-policy", policy, "maxmemory", s.usedMemory()+room)
+	<-time.After(300 * time.Millisecond) // a batch of the leader relies on what it knows of the server for up to 250 ms
 	return func() { server.Do("CONFIG", "SET", "maxmemory", 0, "maxmemory-policy", "noeviction") }
 }
 
