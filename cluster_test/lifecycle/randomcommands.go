@@ -121,7 +121,8 @@ func (o *operated) typeCommand(arguments string) (tookEffect bool) {
 	if result.Code != 0 {
 		o.t.Logf("$ %s\n%s", result.Command, result.Output)
 	}
-	if !slices.Contains([]int{0, 1, 64, 65, 66}, result.Code) {
+	metUndeliveredChange := result.Code == 75 && strings.Contains(result.Output, "changed during the comparison")
+	if !slices.Contains([]int{0, 1, 64, 65, 66}, result.Code) && !metUndeliveredChange {
 		o.t.Fatalf("%s ends with %d: %s\n  events: %q", result.Command, result.Code, result.Output, o.events)
 	}
 	return result.Code == 0 || before != after

@@ -46,6 +46,8 @@ type site struct {
 	changedAt time.Time
 	events    []string
 	helped    bool // a person has taken a step
+
+	usesNewForm bool // the application spells its keys as a migration has changed them
 }
 
 // open creates the table, declares its cache, and returns when all keys are in Redis.

@@ -146,7 +146,13 @@ func (s *site) awaitCurrentWithOperator() {
 			return v.isCurrent()
 		}
 
-		command := s.status().Next
+		// A file with the same template confirms nothing, so a person answers that question whenever the status asks it.
+		status := s.status()
+		command := status.Next
+		if confirm := s.named("quiesce cache add @ --confirm-key-form"); s.usesNewForm && strings.Contains(status.Why, confirm) {
+			command = confirm
+		}
+
 		isTooSoon := command == last && time.Since(lastAt) < lostData // the leader has yet to see its effect
 		if command == "" || isTooSoon {
 			return false

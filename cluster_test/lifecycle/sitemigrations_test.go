@@ -119,11 +119,7 @@ func (m migration) playRespelling(s *site, reverts bool) {
 		s.read()
 		s.changeRows()
 		s.applyFile()
-
-		// A file with the same template confirms nothing, so a person runs the command that the status names.
-		if confirm := s.named("cache add @ --confirm-key-form"); strings.Contains(s.status().Why, confirm) {
-			s.quiesce(confirm, 0)
-		}
+		s.usesNewForm = true
 	}
 	s.awaitCurrentWithOperator()
 }
