@@ -139,7 +139,7 @@ func (c limitCase) play(s *scene, how setting) string {
 	if c.isCheckedFirst {
 		s.cluster.Nodes[0].AwaitOutput(`msg="a mapped table has changed; the mapping still works" node=n1 mapping=adopted`, time.Minute)
 		s.cluster.Nodes[0].Kill()
-		s.session("ALTER TABLE items ADD later INT") // the mapping then differs from the table again
+		s.session("ALTER TABLE items DROP other", "ALTER TABLE items ADD other BIGINT") // the mapping then differs from the table again
 		s.cluster.Nodes[0].Start()
 		s.cluster.AwaitReady()
 		s.quiesce("outbox resume --source main", 0)

@@ -45,7 +45,7 @@ type shape struct {
 	isAheadOfStream bool              // it follows DDL, and the stream has yet to pass describedBy
 	original        *original         // nil if it is unknown, or no longer needed
 	remembered      []string          // the columns before them, or as a mapping knows them; nil once a statement may have moved a key
-	unchanged       []string          // the remembered columns that a mapping knows with their present type and rank
+	recalled        recollection
 
 	hasSmallBounds bool // the server has said that no range partition ends at 2^63 or above
 	mayHaveShrunk  bool // a statement of the burst has reorganized ranges, whose former bounds are unknown
@@ -221,7 +221,8 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 		}
 
 		if t.describedBy == (Offset{}) && !t.isAheadOfStream && t.remembered == nil {
-			t.recall(rule)
+			t.recalled = recall(rule)
+			t.remembered = t.recalled.columns
 		}
 
 		uses := usedColumns(rule.Spec())
@@ -239,29 +240,6 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 		}
 	}
 	return p.track(ctx)
-}
-
-// recall takes the columns that a mapping knows for those before the unread statements. A check of the table may have stored them after
-// such a statement, so they show the former place only of a column that has changed since.
-func (t *shape) recall(rule *mapping.Mapping) {
-	var shared []string // the remembered columns that still exist
-	for _, c := range rule.TableColumns() {
-		if c.Table != "" {
-			continue
-		}
-
-		name := strings.ToLower(c.Name)
-		t.remembered = append(t.remembered, name)
-		if now, exists := t.columns[name]; exists {
-			shared = append(shared, name)
-			if now.Type == c.Type {
-				t.unchanged = append(t.unchanged, name)
-			}
-		}
-	}
-
-	present := slices.SortedFunc(slices.Values(shared), func(a, b string) int { return t.columns[a].index - t.columns[b].index })
-	t.unchanged = slices.DeleteFunc(t.unchanged, func(name string) bool { return slices.Index(shared, name) != slices.Index(present, name) })
 }
 
 // allowLongKeys sets the limit for the row keys of all mappings.

@@ -17,7 +17,7 @@ import (
 func (s *Stream) judge(e effect, t *watched, next *shape) {
 	if !t.ahead(&s.current) {
 		t.remembered = slices.SortedFunc(maps.Keys(t.columns), func(a, b string) int { return t.columns[a].index - t.columns[b].index })
-		t.unchanged = nil
+		t.recalled = recollection{}
 	}
 
 	v := s.verdictOn(e, next)
@@ -27,7 +27,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 	next.inserted = slices.Concat(next.inserted, e.inserted)
 	if e.understood && t.keepsPlaces(e) {
 		next.remembered = slices.Concat(t.remembered, e.added)
-		next.unchanged = t.unchanged
+		next.recalled = t.recalled.after(e)
 	}
 
 	for _, m := range t.mappings {
@@ -183,7 +183,8 @@ func (t *watched) mayMoveKeys(e effect, next *shape) bool {
 	if t.keepsPlaces(e) {
 		return false
 	}
-	if e.reorders || overlap(e.removed, t.inserted) {
+	wasExcusedWrongly := t.recalled.hasExcused && t.mayBeStored(e)
+	if wasExcusedWrongly || e.reorders || overlap(e.removed, t.inserted) {
 		return true
 	}
 
@@ -216,19 +217,8 @@ func (t *watched) keepsPlaces(e effect) bool {
 		}
 		last = max(last, at)
 	}
-	if last < 0 {
+	if last < 0 || t.mayBeStored(e) {
 		return false
-	}
-
-	// A check of the table may have updated the mapping already, which then knows nothing of a column's former place.
-	isUnknown := func(name string) bool { return !slices.Contains(t.remembered, name) }
-	if slices.ContainsFunc(e.removed, isUnknown) || overlap(slices.Concat(e.removed, e.moved), t.unchanged) {
-		return false
-	}
-	for i, name := range e.moved {
-		if at := slices.Index(t.remembered, name); at > 0 && t.remembered[at-1] == e.anchors[i] {
-			return false
-		}
 	}
 
 	leading := t.remembered[:last+1]
