@@ -163,7 +163,9 @@ func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMes
 	}
 	if rule.Loose() && len(key) > 0 && len(key) < len(rule.KeyColumns()) {
 		whole, err := m.completeKey(ctx, m.rowsOf(record), rule, key)
-		if len(whole) > api.PKBytesMax { // as in RequestKeys
+
+		// The result must equal the key of the row's event in a request, which also depends on the level.
+		if len(whole) > api.PKBytesMax || rule.WhyNoEvent(whole, fsm.PKBytesMaxAt(levelOf(m.log))) != "" {
 			return cmp.Or(rule.UsablePart(whole), whole), err
 		}
 		return whole, err
