@@ -97,6 +97,9 @@ func (d *delivery) prepare() {
 	for i := range d.items {
 		it := &d.items[i]
 		tuple, err := mapping.DecodeKey(it.event.PK)
+		if err != nil && !d.rule.mapping.NeedsRow() {
+			tuple, err = mapping.DecodeTranslatedKey(it.event.PK)
+		}
 		if err == nil {
 			tuple = d.rule.mapping.Widened(tuple)
 			err = d.rule.mapping.CheckTuple(tuple)

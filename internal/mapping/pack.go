@@ -3,6 +3,7 @@ package mapping
 import (
 	"encoding/base64"
 	"encoding/hex"
+	"encoding/json"
 	"strings"
 )
 
@@ -28,6 +29,23 @@ func packKey(tuple []string) string {
 		}
 	}
 	return arrayOf(packed)
+}
+
+// DecodeTranslatedKey is [DecodeKey] for the key of an event that may have got or lost parts with a new revision. The state copies the
+// other parts as they are, so they may be packed although the key is short now, or the reverse.
+func DecodeTranslatedKey(key string) ([]string, error) {
+	tuple, err := DecodeKey(key)
+	if err == nil {
+		return tuple, nil
+	}
+	if json.Unmarshal([]byte(key), &tuple) != nil || len(tuple) == 0 || arrayOf(tuple) != key {
+		return nil, err
+	}
+
+	for i, part := range tuple {
+		tuple[i] = unpackPart(part)
+	}
+	return tuple, nil
 }
 
 // unpackPart returns a packed part in hexadecimal, and any other part unchanged.
