@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -55,6 +56,11 @@ type storm struct {
 	clients int
 	writes  int           // in a second, each with a barrier
 	calm    time.Duration // that the nodes have needed to admit the clients a few at a time
+
+	// The released SDK can keep the nodes overloaded, which is a documented limit. Its cases report that, and fail only for a lock with
+	// two holders.
+	mayCollapse    bool
+	unhealthyNodes atomic.Int64
 }
 
 // A cluster that carries its clients also recovers when all of them need it at once.
@@ -81,7 +87,8 @@ func TestLong_ClusterComesBackFromOverload(t *testing.T) {
 				if *clientCount == 0 && !t.Run("capacity", findCapacity) {
 					return
 				}
-				s := &storm{t: t, program: buildFleet(t, sdk.commit), clients: *clientCount, writes: cmp.Or(*writeRate, sdk.writes)}
+				s := &storm{t: t, program: buildFleet(t, sdk.commit), clients: *clientCount, writes: cmp.Or(*writeRate, sdk.writes),
+					mayCollapse: sdk.commit == releasedSDK}
 				c.play(s)
 				s.awaitRecovery(sdk.name + "_" + c.figure)
 			})
@@ -196,8 +203,15 @@ func (s *storm) awaitRecovery(figure string) {
 		}
 	}
 	before := s.fleet.counts()
-	took := s.mustSettle("the fault")
+	took, hasRecovered := s.fleet.settle(s.clients, recoverWithin)
 	after := s.fleet.counts()
+	total.Overload[figure+"_unhealthy_nodes"] = float64(s.unhealthyNodes.Load())
+	if !hasRecovered {
+		total.Overload[figure+"_clients_not_recovered"] = float64(s.clients - after.Holding)
+		s.reportCollapse("%v after the fault, not all of %d clients work: %+v", recoverWithin, s.clients, after)
+		return
+	}
+
 	if before.Current > 0 && after.Current-before.Current < s.writes {
 		s.t.Errorf("the writers have stopped: %+v", after)
 	}
@@ -209,6 +223,13 @@ func (s *storm) awaitRecovery(figure string) {
 	total.Overload[figure+"_locks_lost"] = float64(after.Lost - before.Lost)
 	if before.Current > 0 {
 		total.Overload[figure+"_barriers_failed"] = float64(after.Behind - before.Behind)
+	}
+}
+
+func (s *storm) reportCollapse(format string, arguments ...any) {
+	s.t.Logf(format, arguments...)
+	if !s.mayCollapse {
+		s.t.Fail()
 	}
 }
 
@@ -229,7 +250,8 @@ func (s *storm) checkHealth(n *harness.Node) {
 			}
 			failures++
 			if failures == 3 {
-				s.t.Errorf("%s would have been killed: %v", n.ID, err)
+				s.unhealthyNodes.Add(1)
+				s.reportCollapse("%s would have been killed: %v", n.ID, err)
 				return
 			}
 		}
