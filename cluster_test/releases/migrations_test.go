@@ -50,13 +50,16 @@ func hasMigratedCaches(t *testing.T, state *fsm.State, prefix string) {
 
 func migratedCacheOf(state *fsm.State, m fsm.Mapping) migratedCache {
 	found := migratedCache{adopted: m.Adopted, inactive: strings.Contains(m.Inactive, "_login:{login}")}
-	if waiting, exists := state.Unfinished(m.Name); exists {
+	waiting, isUnfinished := state.Unfinished(m.Name)
+	if isUnfinished {
 		found.asks = waiting.AwaitsPerson() && waiting.ApprovalFor == fsm.ApproveOrphans
 	}
 	if m.Compared != nil {
-		last, _ := state.Reconciliation(m.Compared.Reconciliation)
+		last, isKept := state.Reconciliation(m.Compared.Reconciliation)
 		found.kept = last.Decided.Kept
-		found.recheck = last.Recheck
+
+		// At some times of the day, the node catches up with the cache's schedule. That deletes the record of a recheck, and no other.
+		found.recheck = last.Recheck || (!isKept && isUnfinished)
 	}
 	if m.Miss != nil {
 		found.missed = m.Miss.Cause
