@@ -87,7 +87,7 @@ func (c *changes) addParent(m followed, cells []mapping.Cell) {
 // Children is the result of a lookup.
 type Children struct {
 	Keys   []Key
-	Cursor []string // of the last row, if the lookup has reached its limit
+	Cursor []string // of the last row, if the rows or their keys have reached the limit
 }
 
 // Children looks up the keys of the rows that refer to some parents of a mapping. The changes of those must be visible. A row that
@@ -99,13 +99,13 @@ func (s *Server) Children(ctx context.Context, name string, rule *mapping.Mappin
 	}
 
 	var found changes
-	for _, row := range rows {
+	for i, row := range rows {
 		found.addRow(followed{name: name, rule: rule, keyBytesMax: keyBytesMax}, row.Key)
-	}
 
-	children := Children{Keys: found.keys}
-	if len(rows) == q.Limit {
-		children.Cursor = rows[len(rows)-1].Cursor
+		// A row with long keys may need several events, and the log takes only so many at once.
+		if max(i+1, len(found.keys)) >= q.Limit {
+			return Children{Keys: found.keys, Cursor: row.Cursor}, nil
+		}
 	}
-	return children, nil
+	return Children{Keys: found.keys}, nil
 }

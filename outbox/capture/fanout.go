@@ -69,7 +69,7 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 		case err != nil: // the fan-out reports it
 			s.lookupsAfter = time.Now().Add(lookupsRest)
 			later = append(later, f.keys...)
-		case children.Cursor != nil, len(children.Keys) > capacity: // a row with long keys may need several events
+		case children.Cursor != nil:
 			// The batch could take only some of the children. The others would stay stale, so all these parents become fan-outs.
 			capacity = 0
 			later = append(later, f.keys...)

@@ -185,6 +185,36 @@ func TestParents_ManyChildrenHoldNothingBackAndOutlastTheLeader(t *testing.T) {
 	}
 }
 
+// This task knows no level, so an event holds 512 bytes. The key columns are too long for that together, and each child needs three events.
+func TestParents_ChildrenWithSeveralEventsEachFitIntoTheLog(t *testing.T) {
+	t.Parallel()
+	const children = 700
+	w := newWorld(t, usersTable, fill("users", 2), articlesTable, fill("articles", children),
+		"ALTER TABLE articles ADD a VARCHAR(255) BINARY, ADD b VARCHAR(255) BINARY, ADD c VARCHAR(255) BINARY",
+		"UPDATE articles SET a = RPAD(id, 255, 'x'), b = a, c = a")
+	spec := withParent("users", map[string]string{"user_id": "id"}, "name")
+	spec.Mode, spec.Key, spec.Keys, spec.KeyColumns = mapping.Invalidate, "", []string{"a:{a}", "b:{b}", "c:{c}"}, []string{"a", "b", "c"}
+	w.put(spec)
+	w.lookupsWithin = time.Minute // the session first finds all of them itself
+	w.start()
+	w.skip()
+
+	w.exec("UPDATE users SET name = 'Ada' WHERE id = 1")
+	keys := map[string]bool{}
+	harness.Until(w, "each key of each child has had an event", func() bool {
+		var pending int
+		w.log.View(func(s *fsm.State) {
+			pending = s.Pending("articles")
+			s.Events(fsm.RowRef{}, func(e fsm.Event) bool { keys[e.PK] = true; return true })
+		})
+		if pending >= 1_000 { // the next page waits for these events, so none is settled unseen
+			w.settleAll()
+		}
+		return len(keys) == 3*children
+	})
+	w.expectNeeds()
+}
+
 // Nobody delivers events here, so the fan-outs stall after their first page.
 func TestParents_ThatAreTooManyToWaitForCauseARepairThatSparesOrphans(t *testing.T) {
 	t.Parallel()
