@@ -7,13 +7,17 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/solo"
 )
 
-func TestRequestKeys_ATextThatIsTooLongSparesTheOtherKeys(t *testing.T) {
-	t.Parallel()
+// pagesRecord returns an adopted cache with one key for the id of a page, and one for its URL.
+func pagesRecord() fsm.Mapping {
 	id, url := mapping.NewColumn("id", "bigint", false), mapping.NewColumn("url", "varchar(2048)", false)
 	id.KeyPart, url.Collation = 1, "utf8mb4_bin"
 	spec := mapping.Spec{Source: "s", Table: "t", PrimaryKey: []string{"id"}, KeyColumns: []string{"id", "url"}, Target: "c",
@@ -21,7 +25,12 @@ func TestRequestKeys_ATextThatIsTooLongSparesTheOtherKeys(t *testing.T) {
 	record := fsm.Mapping{Name: "pages", Revision: 1}
 	record.Spec, _ = json.Marshal(spec)
 	record.Columns, _ = json.Marshal([]mapping.Column{id, url})
+	return record
+}
 
+func TestRequestKeys_ATextThatIsTooLongSparesTheOtherKeys(t *testing.T) {
+	t.Parallel()
+	record := pagesRecord()
 	mappings := Mappings{compiled: &mapping.Cache{}}
 	for length, fits := range map[int]bool{255: true, 300: true, 900: false, 2000: false} {
 		text := strings.Repeat("a", length)
@@ -38,6 +47,48 @@ func TestRequestKeys_ATextThatIsTooLongSparesTheOtherKeys(t *testing.T) {
 		got, err := mappings.RequestKeys(t.Context(), record, event)
 		if _, isUnkeyed := errors.AsType[*mapping.UnkeyedError](err); isUnkeyed == fits || !slices.Equal(got, want) {
 			t.Errorf("%d characters in a request: got %.40q and %v, want %.40q", length, got, err, want)
+		}
+	}
+}
+
+// logAtLevel is the log of a cluster whose upgrade may be unfinished.
+type logAtLevel struct {
+	*solo.Log
+	level int
+}
+
+func (l logAtLevel) Level() int { return l.level }
+
+// A wait for a row would end too early if it named the row differently from the row's event.
+func TestKey_OfAPrimaryKeyIsThatOfTheRowsEvent(t *testing.T) {
+	t.Parallel()
+	dsn := services.Require(t).MySQLDSN
+	db := services.Open(t, dsn)
+	services.Exec(t, db, "CREATE TABLE t (id BIGINT PRIMARY KEY, url VARCHAR(2048) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL)")
+	source, err := mysql.Open(mysql.Config{Name: "s", DSN: dsn, QueryTimeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { source.Close() })
+
+	record := pagesRecord()
+	record.Source = "s"
+	columns, err := source.ColumnsOf(t.Context(), mapping.SpecOf(record.Spec))
+	if err != nil {
+		t.Fatal(err)
+	}
+	record.Columns, _ = json.Marshal(columns)
+
+	for _, length := range []int{255, 300, 900, 2000} {
+		id, url := strconv.Itoa(length), strings.Repeat("a", length)
+		services.Exec(t, db, "INSERT INTO t VALUES (?, ?)", id, url)
+
+		for _, level := range []int{9, fsm.Level} {
+			mappings := NewMappings(Servers{Sources: map[string]*mysql.Source{"s": source}}, logAtLevel{solo.New("n1"), level}, &mapping.Cache{}, nil)
+			want, _ := mappings.RequestKeys(t.Context(), record, RowKeys{New: raw(id, strconv.Quote(url))}) // the error says that the text is left out
+			if got, err := mappings.Key(t.Context(), record, raw(id)); err != nil || !slices.Equal([]string{got}, want) {
+				t.Errorf("%d characters at level %d: got %.40q and %v, want %.40q", length, level, got, err, want)
+			}
 		}
 	}
 }
