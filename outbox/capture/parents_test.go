@@ -345,3 +345,27 @@ func TestParents_PagesFollowAPrimaryKeyOfSeveralColumns(t *testing.T) {
 		}
 	}
 }
+
+// A full page has fewer keys than rows here. If it passed for the last one, the remaining children would stay stale.
+func TestParents_PagesContinuePastChildrenWithoutAKey(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, usersTable, fill("users", 2), articlesTable, fill("articles", 30),
+		"ALTER TABLE articles ADD slug VARCHAR(20) BINARY", "UPDATE articles SET user_id = 1, slug = IF(id > 10, id, NULL)")
+	spec := withParent("users", map[string]string{"user_id": "id"}, "name")
+	spec.Mode, spec.Key, spec.Keys, spec.KeyColumns = mapping.Invalidate, "", []string{"article:{slug}"}, []string{"slug"}
+	rule := w.put(spec)
+
+	query := mysql.ChildQuery{Of: rule.Parents()[0], Parents: [][]string{{"1"}}, Limit: 7, Paged: true}
+	var keysPerPage []int
+	for range 10 {
+		children := must(w.server.Children(t.Context(), "articles", rule, query, 0))
+		keysPerPage = append(keysPerPage, len(children.Keys))
+		if query.After = children.Cursor; query.After == nil {
+			break
+		}
+	}
+
+	if want := []int{0, 4, 7, 7, 2}; !slices.Equal(keysPerPage, want) {
+		t.Errorf("the pages have %v keys, want %v", keysPerPage, want)
+	}
+}
