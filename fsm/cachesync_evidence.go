@@ -124,13 +124,6 @@ func (c ObserveTable) reduced(level int) Command {
 // CauseCascade, with the name of a table, is why a mapping needs reconciliation after a cascade that nothing has reported.
 const CauseCascade = "the server does not log the rows that may have cascaded from a change of table "
 
-// AwaitsPerson reports whether a person has to approve the reconciliation. The leader approves the removal of keys whose
-// rows were deleted by ordinary writes: see Need.Routine. It never does for an adopted cache, whose keys may be other data.
-func (p Reconciliation) AwaitsPerson() bool {
-	leaderApproves := p.ApprovalFor == ApproveOrphans && p.Routine && p.Mode != ReconciliationInvalidate
-	return p.State == ReconciliationAwaitingApproval && !leaderApproves
-}
-
 // keepComparison stores the result of a reconciliation with its mapping, if it covered every row. The mapping's Index
 // stays, because its rule has not changed.
 func (s *cachesync) keepComparison(end FinishReconciliation) {

@@ -109,7 +109,7 @@ const (
 // of ops. A node stops when its log holds something unknown, so a leader logs an op only when the cluster uses the
 // level of that op, which takes an operator's decision (see internal/replica/level.go). If you add something, raise
 // Level, and see levels for a kind and extended for a field. What happens in the background must also work without it.
-const Level = 10
+const Level = 11
 
 // levels holds the kinds that were added since the present logVersion began.
 var levels = map[Kind]int{

@@ -186,7 +186,8 @@ func (s *Server) checkKey(ctx context.Context, b *api.CheckKey) (*answer[api.Key
 		}
 	})
 	out.Index = s.revision()
-	if !b.Fix || !differs(out.Body.Keys) {
+	lacksApproval := out.Body.NeedsApproval && !b.Approve
+	if !b.Fix || lacksApproval || !differs(out.Body.Keys) {
 		return out, nil
 	}
 	r, err := s.propose(ctx, fsm.Op{Command: fsm.EnqueueEvents{Events: []fsm.RowRef{ref}}})

@@ -189,7 +189,7 @@ func (s *Server) cacheVersion(put fsm.MappingResult) api.MappingVersion {
 
 	version.PrefixUnowned = true
 	version.Note = "the cache does not own the keys " + strings.Join(spec.KeyPatterns(), ", ") + ", so repairs leave keys without a row. " +
-		"By default, it owns them only if a short scan shows that Redis has none, which a large Redis does not allow. " +
+		"By default, only a write-through cache of JSON or hashes owns them, if a short scan shows that Redis has none, which a large Redis does not allow. " +
 		"If no other program has such keys, repeat the request with owns_prefix set to true"
 	return version
 }

@@ -154,27 +154,18 @@ func (s *Server) approveReconciliation() operation[api.ApproveReconciliation, no
 // approvalOf returns the command for a person's answer to a reconciliation.
 func (s *Server) approvalOf(id uint64, answer api.ApproveReconciliation) (fsm.Command, error) {
 	var asking fsm.Reconciliation
-	var record fsm.Mapping
-	s.view(func(v view) {
-		asking, _ = v.Reconciliation(id)
-		record, _ = v.Mapping(asking.Mapping)
-	})
-	aboutOrphans := asking.ApprovalFor == fsm.ApproveOrphans
-	isAdopted := mapping.SpecOf(record.Spec).Mode == mapping.Invalidate
+	s.view(func(v view) { asking, _ = v.Reconciliation(id) })
 
 	switch {
 	case answer.Keep && answer.Limit > 0:
 		return nil, invalid("body.limit", "cannot be combined with keep, which deletes nothing")
-	case answer.Keep && aboutOrphans && !isAdopted:
-		return nil, invalid("body.keep", "is only for an adopted cache; if other programs use the keys of this one, "+
-			"cancel the reconciliation and set owns_prefix to false")
-	case aboutOrphans && isAdopted:
-		// The largest limit stands for the approval that a leader of an earlier release gives itself.
+	case asking.ApprovalFor == fsm.ApproveOrphans:
+		// The largest limit stands for the approval that the leader gives itself.
 		waiting := asking.Keys.Orphan - asking.Keys.Removed
 		answer.Limit = min(cmp.Or(answer.Limit, waiting), fsm.TokenMax-1)
 	}
 	return fsm.ApproveReconciliation{ID: id, Limit: answer.Limit, Keep: answer.Keep, WallMs: wallMs(), Queue: true,
-		MayBeLate: asking.Routine && !isAdopted && !answer.Keep}, nil
+		MayBeLate: asking.Routine && asking.Mode != fsm.ReconciliationInvalidate && !answer.Keep}, nil
 }
 
 type reconciliationListing struct {

@@ -128,7 +128,7 @@ func (p *reconciliation) compareAndFill(ctx context.Context, c *chunk) (batches 
 func (p *reconciliation) judgeBatch(b batch) {
 	rows := b.rows
 	if p.seeksLateRows() {
-		p.compared.add(rows)
+		p.memory.compared.add(rows)
 	}
 
 	var run tally // of the rows since the last stretch

@@ -42,9 +42,9 @@ type keyPhase struct {
 	withRow   []compare.RowOfKey
 	dismissed []string
 
-	missLogged bool   // see noteLeftOrphans
-	ownOrphans uint64 // that have values like those that Quiesce writes
+	missLogged bool // see noteLeftOrphans
 	deletions
+	approval approval
 	question question
 }
 
@@ -56,7 +56,8 @@ func (p *reconciliation) compareKeys(ctx context.Context, parts Parts) error {
 		return err
 	}
 	defer k.scanner.Close()
-	k.beginDeletions(parts)
+	k.seekOrphans()
+	k.deletions = deletions{holds: parts.Holds, deleted: parts.Deleted}
 	if err := k.begin(ctx); err != nil {
 		return err
 	}
@@ -82,6 +83,8 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	case p.sweeper == nil:
 		return nil, &failure{"internal: the target's keys cannot be listed"}
 	}
+	k.approval = p.presentApproval()
+	k.question = newQuestion()
 	k.suspects.WaitingMax = p.config.OpenMax
 	k.suspects.WithoutRelay = p.needed()
 	if p.seeksLateRows() {
@@ -258,8 +261,8 @@ func (k *keyPhase) unlessOptional(err error) error {
 func (k *keyPhase) restart() {
 	k.logger.Info("the target restarted; its keys are scanned again")
 	clear(k.known)
-	k.ownOrphans = 0
-	k.question = question{}
+	k.approval = k.presentApproval()
+	k.question = newQuestion()
 	k.suspects.Clear()
 	k.window = keyWindow{anew: true}
 }
@@ -328,18 +331,7 @@ func (k *keyPhase) count(part *keyPart, s *compare.Suspect, outcome compare.Outc
 	case outcome == compare.Confirmed && k.isAdopted(), seen.IsKept():
 		k.countAdopted(part, s, seen)
 	case outcome == compare.Confirmed:
-		part.counts.Orphan++
-		written := k.mayHaveWritten(s.Key, seen)
-		if written {
-			k.ownOrphans++
-		}
-		found := extraKey{ref: s.Ref, written: written}
-		if k.mayAsk() && k.logged.Removals == 0 {
-			k.askAbout(s, seen)
-		} else {
-			found.sample = k.exampleKey(s, seen)
-		}
-		part.found = append(part.found, found)
+		k.countWritten(part, s, seen)
 	case seen.Foreign:
 		part.counts.Foreign++
 	}

@@ -2,14 +2,13 @@ package reconcile
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 )
 
@@ -37,24 +36,24 @@ func (k *keyPhase) noteLeftOrphans(ctx context.Context, record fsm.Mapping, part
 	return err
 }
 
-// mayHaveWritten reports whether an orphan may come from this cache. The orphans that a fill finds are older than the cache.
-func (k *keyPhase) mayHaveWritten(key string, seen *compare.Reading) bool {
-	return k.logged.Cause != fsm.CauseFill && forms.Wrote(k.mapping, key, seen.Held())
-}
+// countWritten adds a key without a row to its part.
+func (k *keyPhase) countWritten(part *keyPart, s *compare.Suspect, seen *compare.Reading) {
+	isOwn := orphan.Classify(k.mapping, s.Key, seen.Held()) == orphan.Owned
+	found := extraKey{ref: s.Ref, isApproved: k.approval.spend(s.Key, isOwn)}
 
-// needsNoPerson reports whether the scan has found only the cache's own values, of a few rows whose deletion was missed.
-func (k *keyPhase) needsNoPerson() bool {
-	record, err := k.mappingRecord()
-	isFirstScan := k.logged.Removals == 0
-	isLeftToLeader := k.logged.Routine // which approves any number
-	return err == nil && isFirstScan && !isLeftToLeader && k.ownOrphans == k.logged.Keys.Orphan && health.MissedFewDeletions(k.logged, record)
-}
+	// The keys that a fill finds are older than the cache.
+	found.written = k.logged.Cause != fsm.CauseFill && forms.Wrote(k.mapping, s.Key, seen.Held())
 
-// approveItself logs the question and its answer in one entry, so that nobody is alerted. The scan then begins again.
-func (k *keyPhase) approveItself(ctx context.Context) error {
-	question := fsm.AskForApproval{ID: k.logged.ID, ApprovalFor: fsm.ApproveOrphans, Reason: "the deletion of a few rows was missed"}
-	answer := fsm.ApproveReconciliation{ID: k.logged.ID, WallMs: uint64(time.Now().UnixMilli()), Queue: true}
+	switch {
+	case k.mayAsk() && !found.isApproved:
+		k.askAbout(s, seen)
+		if !isOwn {
+			k.question.foreign++
+		}
+	case !found.isApproved, k.approval.isLeaders && k.samples < fsm.SamplesMax/2: // a question about the other keys needs examples too
+		found.sample = k.exampleKey(s, seen)
+	}
 
-	_, err := k.log.Propose(ctx, fsm.Op{Command: question}, fsm.Op{Command: answer})
-	return errors.Join(errMoved, err)
+	part.counts.Orphan++
+	part.found = append(part.found, found)
 }

@@ -444,7 +444,7 @@ func TestKeys_KeyThatIsGivenTwiceCountsOnce(t *testing.T) {
 	t.Parallel()
 	w, _ := newKeyWorld(t, 10, nil)
 	orphans := w.plantKeys(4)
-	p := &reconciliation{config: w.config, log: w.log, limits: &serverLimits{}, progress: &progress{}, logged: w.log.reconciliation(w.startKeys(fsm.ReconciliationDryRun, 0))}
+	p := &reconciliation{config: w.config, log: w.log, limits: &serverLimits{}, progress: &progress{}, memory: &memory{}, logged: w.log.reconciliation(w.startKeys(fsm.ReconciliationDryRun, 0))}
 	if err := p.prepare(t.Context(), w.task(nil).Parts); err != nil {
 		t.Fatal(err)
 	}

@@ -26,6 +26,8 @@ type extraKey struct {
 	ref     fsm.RowRef
 	sample  *fsm.Difference
 	written bool // its value has the form that Quiesce writes
+
+	isApproved bool
 }
 
 // keyWindow has the parts that are not logged yet, in the order of the scans.
@@ -142,18 +144,17 @@ func (k *keyPhase) checkpointKeys(ctx context.Context) error {
 	return k.logKeys(ctx, c)
 }
 
-// removals adds orphan keys to a checkpoint: as examples, and to be removed up to the approved number. One event
+// removals adds orphan keys to a checkpoint: as examples, and to be removed if that is approved. One event
 // removes all keys of one row.
 func (k *keyPhase) removals(c *fsm.CheckpointKeys, found []extraKey) {
 	for _, x := range found {
 		if x.sample != nil {
 			c.Samples = append(c.Samples, *x.sample)
 		}
-		if k.logged.Mode == fsm.ReconciliationDryRun || c.Counts.Removed >= k.logged.Removals || len(c.Orphans) >= fsm.RepairsBatchMax {
-			continue
+		if x.isApproved {
+			c.Counts.Removed++
+			c.Orphans = append(c.Orphans, x.ref)
 		}
-		c.Counts.Removed++
-		c.Orphans = append(c.Orphans, x.ref)
 	}
 }
 

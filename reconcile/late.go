@@ -3,9 +3,7 @@ package reconcile
 import (
 	"context"
 	"fmt"
-	"hash/maphash"
 	"slices"
-	"sync"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
@@ -19,77 +17,16 @@ import (
 // So a reconciliation that ends a doubt remembers the rows that it has compared, and compares each other row that a key leads it to.
 // A row that it does not remember only costs that second comparison.
 
-// comparedRowsMax limits the rows that one reconciliation remembers, at eight bytes each.
-const comparedRowsMax = 1 << 22
-
-// comparedRows has hashes of the key columns of rows. Any goroutine may use it. A nil one has no rows, and remembers none.
-type comparedRows struct {
-	mu       sync.Mutex
-	hashes   []uint64
-	isSorted bool
-}
-
-var comparedSeed = maphash.MakeSeed()
-
-func hashOfTuple(tuple []string) (hash uint64) {
-	type link struct {
-		earlier uint64
-		part    string
-	}
-	for _, part := range tuple {
-		hash = maphash.Comparable(comparedSeed, link{hash, part})
-	}
-	return hash
-}
+// comparedRows has the key columns of the rows that the first phase has met.
+type comparedRows struct{ tuples tupleSet }
 
 func (c *comparedRows) add(rows []mapping.Row) {
-	if c == nil {
-		return
-	}
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, row := range rows[:min(len(rows), comparedRowsMax-len(c.hashes))] {
-		c.hashes = append(c.hashes, hashOfTuple(row.Key))
-	}
-	c.isSorted = false
-}
-
-func (c *comparedRows) has(row *mapping.Row) bool {
-	if c == nil {
-		return false
-	}
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.isSorted {
-		slices.Sort(c.hashes)
-		c.isSorted = true
-	}
-	_, found := slices.BinarySearch(c.hashes, hashOfTuple(row.Key))
-	return found
-}
-
-// comparedRowsOf returns the rows that this leader has compared for a reconciliation. They outlast its wait for an approval.
-func (t *Task) comparedRowsOf(id uint64) *comparedRows {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.compared[id] == nil {
-		t.compared[id] = &comparedRows{}
-	}
-	return t.compared[id]
-}
-
-// forgetComparedRows drops the rows of all reconciliations but the given ones.
-func (t *Task) forgetComparedRows(unfinished []uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for id := range t.compared {
-		if !slices.Contains(unfinished, id) {
-			delete(t.compared, id)
-		}
+	for _, row := range rows {
+		c.tuples.add(row.Key...)
 	}
 }
+
+func (c *comparedRows) has(row *mapping.Row) bool { return c.tuples.has(row.Key...) }
 
 // seeksLateRows reports whether the second phase looks for late rows. After reading only some shards, it would take the rows of
 // all others for late.
@@ -102,7 +39,7 @@ func (p *reconciliation) seeksLateRows() bool {
 func (p *reconciliation) repairLateRows(ctx context.Context, found []compare.RowOfKey) (differing int, err error) {
 	var late [][]string
 	for _, x := range found {
-		if x.Row.Key != nil && !p.compared.has(x.Row) {
+		if x.Row.Key != nil && !p.memory.compared.has(x.Row) {
 			late = append(late, x.Row.Key)
 		}
 	}

@@ -33,16 +33,16 @@ const (
 )
 
 func asksAboutOrphans(p fsm.Reconciliation) bool {
-	return p.ApprovalFor == fsm.ApproveOrphans && p.AwaitsPerson()
+	return p.ApprovalFor == fsm.ApproveOrphans && p.State == fsm.ReconciliationAwaitingApproval
 }
 
 // awaitOrphans ends a question when its keys are gone. keys is nil if they are not known. It returns when ctx ends at the latest.
 func (t *Task) awaitOrphans(ctx context.Context, record fsm.Reconciliation, keys []string) {
-	compared := t.comparedRowsOf(record.ID)
+	remembered := t.memoryOf(record.ID)
 	for {
 		p, err := t.orphanReader(ctx, record)
 		if err == nil {
-			p.compared = compared
+			p.memory = remembered
 		}
 		if err == nil && keys != nil {
 			err = p.awaitGone(ctx, keys)
@@ -79,7 +79,7 @@ func (t *Task) mayPropose(c fsm.Command) bool {
 // orphanReader returns a reconciliation that reads by the same rules as the given one, and logs no checkpoint.
 func (t *Task) orphanReader(ctx context.Context, record fsm.Reconciliation) (*reconciliation, error) {
 	p := &reconciliation{config: t.config, log: t.Log, logger: t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping),
-		progress: &progress{}, logged: record, removals: t.removals, limits: &t.limits, gauge: t.gauge}
+		progress: &progress{}, memory: &memory{}, logged: record, removals: t.removals, limits: &t.limits, gauge: t.gauge}
 	if err := p.prepare(ctx, t.Parts); err != nil {
 		return nil, err
 	}

@@ -70,9 +70,9 @@ type reconciliation struct {
 	suspectsAll bool     // it takes the keys that it cannot compare for stale
 	asked       []string // all keys whose deletion awaits approval; nil if they are not all known
 
-	endsDoubt bool          // it runs for a need, or its result would end a gap or an earlier finding
-	unproven  bool          // a difference has got neither a verdict nor an event, so a dry run shows nothing
-	compared  *comparedRows // see late.go
+	endsDoubt bool // it runs for a need, or its result would end a gap or an earlier finding
+	unproven  bool // a difference has got neither a verdict nor an event, so a dry run shows nothing
+	memory    *memory
 
 	renewsExpiry bool // see needsExpiry
 	relapses     *compare.Relapses
@@ -87,7 +87,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
-			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision), compared: t.comparedRowsOf(record.ID),
+			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision), memory: t.memoryOf(record.ID),
 			shared: t.shared, removals: t.removals, incidents: t.Incidents,
 			limits: &t.limits, gauge: t.gauge, hasTurn: func() bool { return t.hasTurn(record.ID) }}
 		p.setPace()

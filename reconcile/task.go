@@ -91,7 +91,7 @@ type Task struct {
 	standing map[uint64]Progress  // running reconciliations that do not work at present
 
 	relapses map[uint64]*compare.Relapses // by the revision of a mapping
-	compared map[uint64]*comparedRows     // by unfinished reconciliation
+	memories map[uint64]*memory           // by unfinished reconciliation
 }
 
 // New returns a task. It checks the configuration, and starts nothing.
@@ -110,7 +110,7 @@ func New(config Config, parts Parts) (*Task, error) {
 	}
 	return &Task{config: config, Parts: withLegacyFeatures(parts), shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
 		gauge:    &gauge{config: config, log: parts.Log, isSaturated: parts.IsSaturated, latencies: map[string][]latencyReading{}},
-		relapses: map[uint64]*compare.Relapses{}, compared: map[uint64]*comparedRows{},
+		relapses: map[uint64]*compare.Relapses{}, memories: map[uint64]*memory{},
 		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
 }
 
@@ -122,7 +122,7 @@ func (t *Task) Name() string { return "reconcile" }
 func (t *Task) Run(ctx context.Context) error {
 	wake, stop := t.Log.Watch("reconciliations", "")
 	defer stop()
-	defer t.forgetComparedRows(nil)
+	defer t.forgetEnded(nil)
 	group, ctx := errgroup.WithContext(ctx)
 	s := &supervisor{task: t, group: group, ended: make(chan ending), active: map[uint64]context.CancelFunc{},
 		asking: map[uint64]context.CancelFunc{}, windows: windows{}}
@@ -224,7 +224,7 @@ func (s *supervisor) followQuestions(ctx context.Context, last ending) {
 		})
 	})
 
-	s.task.forgetComparedRows(unfinished)
+	s.task.forgetEnded(unfinished)
 
 	for index, cancel := range s.asking {
 		if _, isOpen := open[index]; !isOpen {

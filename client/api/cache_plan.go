@@ -27,7 +27,7 @@ type CacheRequest struct {
 
 	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, keys, mode, encoding, columns, embed, parents and ttl_ms. Required fields that it lacks get their defaults"`
 
-	OwnsPrefix *bool `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Default: true if a short scan shows that Redis has none, except with adopt. In mode invalidate, false means that keys without a row always need an approval"`
+	OwnsPrefix *bool `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Default: true for a write-through cache of JSON or hashes, if a short scan shows that Redis has none; otherwise false"`
 	NoSchedule bool  `json:"no_schedule,omitempty" doc:"Do not schedule a daily reconciliation for a new cache"`
 	Force      bool  `json:"force,omitempty" doc:"Backfill although the rows seem too large for Redis. The backfill still ends at 90 % of maxmemory. Also accept a prefix that seems to cover more than a cache"`
 	Overwrite  bool  `json:"overwrite,omitempty" doc:"Go on although Redis has these keys in another form, which their readers may need"`
@@ -53,7 +53,7 @@ type CacheRequest struct {
 	IgnoreChanges   []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns invalidates no key. One empty name means none"`
 	LiteralPrefixes bool     `json:"literal_prefixes,omitempty" doc:"Accept a prefix that looks like a template or a pattern. Unlike force, it still refuses one that covers more than a cache"`
 
-	Keep               []string `json:"keep,omitempty" doc:"In mode invalidate: keys without a row that are not cached rows, where a star stands for any text. They are added to those that the cache has. An empty pattern drops those first"`
+	Keep               []string `json:"keep,omitempty" doc:"Keys without a row that are not cached rows, where a star stands for any text. They are added to those that the cache has. An empty pattern drops those first"`
 	InvalidateExisting bool     `json:"invalidate_existing,omitempty" doc:"With adopt: when the cache gets a template, invalidate the keys of all rows once, unless a comparison shows them to be correct"`
 
 	ConfirmKeyForm bool `json:"confirm_key_form,omitempty" doc:"A person confirms that the application uses the form that a migration has given the keys of an adopted cache"`

@@ -42,7 +42,7 @@ type Cleanup struct {
 	Scanned  uint64   `json:"scanned" doc:"Keys checked so far"`
 	Matched  uint64   `json:"matched"`
 	Removed  uint64   `json:"removed"`
-	Spared   uint64   `json:"spared,omitempty" doc:"Keys that match, and stay because a mapping of the target keeps them up to date"`
+	Spared   uint64   `json:"spared,omitempty" doc:"Keys that match, and stay because a mapping of the target keeps them up to date, or because their value is not one that the cache has written"`
 	Samples  []string `json:"samples,omitempty" doc:"Some of the keys, at most 10"`
 	AgeMs    uint64   `json:"age_ms"`
 	Index    uint64   `json:"index"`

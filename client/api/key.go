@@ -6,7 +6,8 @@ import "encoding/json"
 type CheckKey struct {
 	Mapping string            `json:"mapping" pattern:"^[a-z0-9][a-z0-9._-]{0,62}$"`
 	PK      []json.RawMessage `json:"pk" minItems:"1" maxItems:"16" doc:"In the order of the mapping's key columns"`
-	Fix     bool              `json:"fix,omitempty" doc:"Enqueue an event if the two differ"`
+	Fix     bool              `json:"fix,omitempty" doc:"Enqueue an event if the two differ, unless that needs an approval"`
+	Approve bool              `json:"approve,omitempty" doc:"With fix: also if the row does not exist, so that its keys are deleted whoever has written them"`
 }
 
 // KeyCheck is a row with its cache keys.
@@ -16,6 +17,8 @@ type KeyCheck struct {
 	Pending *Event      `json:"pending,omitempty" doc:"The pending event"`
 	Dead    *DeadLetter `json:"dead,omitempty"`
 	Fixed   *EventToken `json:"fixed,omitempty"`
+
+	NeedsApproval bool `json:"needs_approval,omitempty" doc:"There is no row, and a key may hold data that exists only in Redis. Fix deletes it only with approve"`
 }
 
 // Verdicts on a key.

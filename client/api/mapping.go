@@ -25,7 +25,7 @@ type MappingSpec struct {
 	OnWrongType   string             `json:"on_wrong_type,omitempty" enum:"dead,replace,ignore" doc:"What happens to a key of another type: dead (default) makes the event a dead letter, replace overwrites the key, and in mode invalidate ignore leaves it alone"`
 	Fold          string             `json:"fold,omitempty" enum:"lower,both" doc:"Required if a key column's collation ignores case. lower: keys have its text in lower case. both, in mode invalidate: the key with the text as it is stored is removed too"`
 	Escape        string             `json:"escape,omitempty" enum:"percent,none" doc:"percent encodes a separator within a text of a key; with none, such a row has no key. Absent: the mapping keeps its setting"`
-	OwnsPrefix    bool               `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. A cache that Quiesce writes needs it to delete keys without a row. In mode invalidate, an explicit false means that they always need an approval"`
+	OwnsPrefix    bool               `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. A cache that Quiesce writes needs it to delete keys without a row. In mode invalidate, it spares you their approval"`
 	Way           string             `json:"way,omitempty" enum:"binlog,trigger,outbox" doc:"How changes of the table arrive; outbox means that applications report them. Absent: the mapping keeps its capture method"`
 	Embed         []MappingEmbed     `json:"embed,omitempty" doc:"Rows of other tables that the value includes, read in one snapshot with their parent"`
 	Group         *MappingGroup      `json:"group,omitempty" doc:"Makes one value of all rows that share the key columns"`
@@ -35,7 +35,7 @@ type MappingSpec struct {
 
 	MayBeAbsent   []string `json:"may_be_absent,omitempty" doc:"The templates of which Redis need not have any key for the cache to be in step"`
 	IgnoreChanges []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns invalidates no key"`
-	Keep          []string `json:"keep,omitempty" doc:"In mode invalidate: keys without a row that are not cached rows, and that no repair deletes. A star stands for any text"`
+	Keep          []string `json:"keep,omitempty" doc:"Keys without a row that are not cached rows, and that no repair deletes. A star stands for any text"`
 	Prefixes      []string `json:"prefixes,omitempty" doc:"In mode invalidate: all keys that begin with one of these texts are removed at each change. A new one must be added by a PUT of the cache"`
 
 	Sharded    bool     `json:"sharded,omitempty" doc:"The rows are in all tables that match database and table, in which {n} stands for digits, and a star for any text. It is set for such a pattern, and for several sources"`

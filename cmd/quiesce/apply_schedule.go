@@ -33,7 +33,7 @@ func (p *filePlan) planSchedule(c *change, declared *api.PutSchedule) {
 	spec := c.cache.spec
 	needsValues := declared.Mode != api.ReconciliationInvalidate && !declared.Orphans
 	switch {
-	case declared.Orphans && !spec.OwnsPrefix:
+	case declared.Orphans && !spec.OwnsPrefix && spec.Mode != mapping.Invalidate:
 		p.fault(c.place, usage("its schedule looks for orphans; if no other program has such keys, add owns_prefix: true"))
 	case needsValues && !spec.HasValues():
 		p.fault(c.place, usage("Quiesce cannot compare the values of this cache, so its schedule needs mode: invalidate"))

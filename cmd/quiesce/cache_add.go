@@ -100,14 +100,14 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVar(&asked.source, "source", "", sourcesUsage)
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
 	flags.StringVar(&asked.way, "way", "", "where changes come from: binlog, trigger, outbox if your application reports them, or direct if it does so without an outbox table")
-	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "confirm that no other program uses keys that match the template (default: true if Redis has none yet)")
+	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "confirm that no other program uses keys that match the template (default: true for a write-through cache of JSON or hashes, if Redis has none yet)")
 	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "do not schedule a daily reconciliation")
 	flags.BoolVar(&asked.noRefill, "no-refill", false, "do nothing if the cache is unchanged and was backfilled before, instead of comparing it again")
 	flags.BoolVar(&asked.dryRun, "dry-run", false, "run the checks and show the plan, but change nothing")
 	flags.BoolVar(&asked.force, "force", false, "start the backfill even if the rows seem too large for Redis; it still stops at 90% of maxmemory")
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "overwrite keys that Redis already has in another format, even though their readers may depend on it")
 	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)
-	flags.StringArrayVar(&asked.keep, "keep", nil, "in mode invalidate: "+keepUsage)
+	flags.StringArrayVar(&asked.keep, "keep", nil, keepUsage)
 	flags.StringSliceVar(&asked.ignoreChanges, "ignore-changes", nil, "in mode invalidate: "+ignoreChangesUsage)
 	flags.BoolVar(&asked.literalPrefixes, "literal-prefixes", false, literalPrefixesUsage)
 	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
@@ -260,9 +260,9 @@ func (a *addition) askForPlan(ctx context.Context, given string) (err error) {
 	return a.takeSpec()
 }
 
-func (a *addition) takeSpec() (err error) {
-	a.spec, err = mapping.ParseSpec(a.plan.Spec)
-	return err
+func (a *addition) takeSpec() error {
+	a.spec = mapping.Spec{}
+	return json.Unmarshal(a.plan.Spec, &a.spec)
 }
 
 // request returns the flags as a request. given is what the user has called the cache.

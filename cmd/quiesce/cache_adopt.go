@@ -89,8 +89,7 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
 	flags.StringVar(&asked.way, "way", "", "how changes arrive: binlog, trigger, or outbox if your application reports them")
 	flags.StringVar(&asked.dsn, "mysql", "", "account that creates the triggers, if the capture method needs them ($"+envDSN+")")
-	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false,
-		"true: every key of these forms is a cache, so one without a row is deleted; false: that always needs your approval")
+	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "confirm that every key of these forms is a cache, so that one without a row is deleted without your approval")
 	flags.StringArrayVar(&asked.keep, "keep", nil, keepUsage)
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "invalidate keys of any Redis type, not only of the type that most of them have")
 	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)

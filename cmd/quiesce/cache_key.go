@@ -82,7 +82,7 @@ func (c *cli) parseRedisKey(ctx context.Context, spec mapping.Spec, key string) 
 }
 
 func (c *cli) keyCheck() *cobra.Command {
-	var fix bool
+	var fix, approve bool
 	cmd := &cobra.Command{
 		Use:   "check MAPPING KEY",
 		Short: "Compare a row with its cache keys",
@@ -94,24 +94,31 @@ code is 1 if a key differs.`,
 		Example: "  quiesce key check orders orders:42\n  quiesce key check orders 42 --fix",
 		Args:    takes(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if approve && !fix {
+				return usage("--approve needs --fix")
+			}
 			key, err := c.keyOf(cmd.Context(), args[0], args[1])
 			if err != nil {
 				return err
 			}
 			var got api.KeyCheck
-			if err := c.post(cmd.Context(), "/v1/keys/check", api.CheckKey{Mapping: args[0], PK: key, Fix: fix}, &got); err != nil {
+			if err := c.post(cmd.Context(), "/v1/keys/check", api.CheckKey{Mapping: args[0], PK: key, Fix: fix, Approve: approve}, &got); err != nil {
 				return err
 			}
 			if err := c.show(got, func(w io.Writer) { writeKeyCheck(w, got) }); err != nil {
 				return err
 			}
-			if slices.ContainsFunc(got.Keys, api.CachedKey.Differs) {
-				return &exitError{code: exitRefused}
+			if !slices.ContainsFunc(got.Keys, api.CachedKey.Differs) {
+				return nil
 			}
-			return nil
+			if fix && got.Fixed == nil {
+				c.say("nothing was changed, because a key without a row may hold data that exists only in Redis; to delete these keys, add --approve")
+			}
+			return &exitError{code: exitRefused}
 		},
 	}
 	cmd.Flags().BoolVar(&fix, "fix", false, "deliver the row again if a key differs")
+	cmd.Flags().BoolVar(&approve, "approve", false, "with --fix: delete the keys if there is no such row, even if the cache does not own them")
 	return cmd
 }
 

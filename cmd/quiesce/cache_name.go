@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -33,8 +34,8 @@ func (c *cli) declaredSpec(ctx context.Context, name string) (*mapping.Spec, err
 	} else if err != nil {
 		return nil, err
 	}
-	spec, err := mapping.ParseSpec(m.Spec)
-	if err != nil {
+	var spec mapping.Spec
+	if err := json.Unmarshal(m.Spec, &spec); err != nil {
 		return nil, fmt.Errorf("mapping %s: %w", name, err)
 	}
 	return &spec, nil

@@ -34,7 +34,8 @@ func (c *cli) cacheRm() *cobra.Command {
 		Long: `Undo cache add: remove the triggers, the waiting events, the schedule and the mapping.
 
 The keys stay in Redis, but are no longer updated. With --keys they are removed, but only those that a row of the
-table could have. The leader does that, and goes on if you interrupt the command; quiesce cache status shows its progress.
+table could have. A write-through cache of JSON or hashes also leaves values that it has not written. The leader does
+that, and goes on if you interrupt the command; quiesce cache status shows its progress.
 If a step fails, correct what it reports and run the command again.
 
 Triggers need a MySQL account. Its DSN comes from --mysql, from $` + envDSN + ` or from the terminal.`,

@@ -67,8 +67,8 @@ func writeRisks(w io.Writer, caches []staleness.Cache) {
 	mayKeep := false
 	for _, cache := range caches {
 		for _, group := range cache.Groups {
-			line := cache.Name + ": " + group.Outlook(orphan.Routine)
-			if group.AtRisk() {
+			line := cache.Name + ": " + group.Outlook()
+			if group.Class == orphan.Owned {
 				atRisk = append(atRisk, line)
 			} else {
 				protected = append(protected, line)

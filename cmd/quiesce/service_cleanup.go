@@ -153,8 +153,8 @@ func writeCleanup(w io.Writer, x api.Cleanup) {
 		fmt.Fprintln(w, "\nreason:", plain(x.Reason))
 	}
 	if x.Spared > 0 {
-		fmt.Fprintf(w, "\nspared: %s of caches that Quiesce keeps up to date; quiesce cache rm NAME --keys removes a cache\n",
-			text.Count(x.Spared, "key"))
+		fmt.Fprintf(w, "\nspared: %s of caches that Quiesce keeps up to date, or with values that it has not written; "+
+			"quiesce cache rm NAME --keys removes a cache\n", text.Count(x.Spared, "key"))
 	}
 	if len(x.Samples) > 0 {
 		fmt.Fprintln(w, "\nsome of the keys:")

@@ -74,7 +74,7 @@ func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice 
 		}
 	}
 	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
-		if p.AwaitsPerson() { // a mapping has one unfinished reconciliation
+		if p.State == fsm.ReconciliationAwaitingApproval { // a mapping has one unfinished reconciliation
 			found[subject{AwaitingApproval, p.Mapping}] = Notice{Kind: AwaitingApproval, State: Firing, Mapping: p.Mapping, Count: p.Divergent(), Reconciliation: p.ID, Classes: classes(p), Cause: string(p.ApprovalFor)}
 		}
 		return true

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/explain"
 )
 
@@ -77,6 +78,10 @@ func (n Notice) sentence() string {
 		what, next = fmt.Sprintf("differed from its table (keys: %d)", n.Count), fmt.Sprint("quiesce reconciliation show ", n.Reconciliation)
 	case AwaitingApproval:
 		what, next = "has a reconciliation that awaits approval", fmt.Sprint("quiesce reconciliation show ", n.Reconciliation)
+		if n.Cause == api.ApproveOrphans {
+			what += ", because keys without a row may be stale, or may be data that exists only in Redis"
+			next = "quiesce why cache/" + n.Mapping
+		}
 	case Cache:
 		what, next = fmt.Sprintf("is not in step with its table (%s)", n.Reason), "quiesce cache status "+n.Mapping
 	}

@@ -38,4 +38,7 @@ const (
 	// Level10 adds rollouts that know the past of a service, drains that may precede a SIGTERM, events for the longest keys of adopted
 	// caches and for those with a zero date, and the record that a cache has had the outbox table.
 	Level10 = 10
+
+	// Level11 adds the setting keep to caches that Quiesce writes.
+	Level11 = 11
 )

@@ -33,7 +33,8 @@ func (c *Cache) Compile(name string, revision uint64, spec, columns []byte) (*Ma
 	if known && have.mapping.Revision() == revision && bytes.Equal(have.spec, spec) && bytes.Equal(have.columns, columns) {
 		return have.mapping, nil
 	}
-	readSpec, err := ParseSpec(spec)
+	var readSpec Spec
+	err := json.Unmarshal(spec, &readSpec)
 	if err != nil {
 		return nil, fmt.Errorf("mapping %s: specification: %w", name, err)
 	}
@@ -74,6 +75,6 @@ func (c *Cache) CompileWith(name string, revision uint64, spec, columns []byte, 
 // SpecOf returns a stored specification. If this version cannot read it, the result is incomplete; compiling it then
 // fails with the reason.
 func SpecOf(stored []byte) (spec Spec) {
-	spec, _ = ParseSpec(stored)
+	_ = json.Unmarshal(stored, &spec)
 	return spec
 }

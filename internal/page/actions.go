@@ -58,6 +58,11 @@ var actions = map[string]action{
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/keys/check", api.CheckKey{Mapping: f.on, PK: primaryKey(f.pk), Fix: true}
 		}},
+	"delete-keys": {"Delete the keys", "The table of %s has no such row, so its keys are deleted from Redis. " +
+		"If they hold data that exists only there, such as a draft, that is lost.", false, "The keys are being deleted.", "row",
+		func(f form) (string, string, any) {
+			return http.MethodPost, "/v1/keys/check", api.CheckKey{Mapping: f.on, PK: primaryKey(f.pk), Fix: true, Approve: true}
+		}},
 	"compare": {"Compare all rows", "", false, "The comparison has started. It changes nothing.", "cache", repair(true)},
 	"repair":  {"Repair all rows", repairWarning, false, "The repair has started.", "cache", repair(false)},
 	"replay": {"Try dead letters again", "All dead letters of %s are delivered again, at once.", false, "The dead letters are pending again.", "cache",
@@ -77,7 +82,7 @@ var actions = map[string]action{
 	"resume-reconciliation": {"Resume", "", false, "The reconciliation continues.", "reconciliation", wish("reconciliations", "resume")},
 	"cancel-reconciliation": {"Cancel the reconciliation", "Reconciliation %s ends for good. Another one begins at the first row.", false, "The reconciliation is cancelled.", "reconciliation", wish("reconciliations", "cancel")},
 	"approve":               {"Approve", "Reconciliation %s may repair as many keys again.", false, "The reconciliation continues.", "reconciliation", wish("reconciliations", "approve")},
-	"delete-orphans": {"Delete the keys", "Reconciliation %s deletes the keys without a row from Redis. This cannot be undone.",
+	"delete-orphans": {"Delete the keys", "Reconciliation %s deletes the keys without a row that it has asked about. This cannot be undone.",
 		false, "The keys are being deleted.", "reconciliation", wish("reconciliations", "approve")},
 	"keep-orphans": {"Keep the keys", "The keys without a row stay, and reconciliation %s ends. If one of them caches a deleted row, it stays stale.",
 		false, "The keys stay.", "reconciliation",
@@ -130,7 +135,7 @@ func confirm(r *reader) data {
 		r.note("There is no such action.")
 		return nil
 	}
-	return data{"Action": a, "Warning": fmt.Sprintf(a.Warning, on), "Why": r.why(a.screen, on), "Back": a.screen + "?" + a.back(on, nil).Encode()}
+	return data{"Action": a, "Warning": fmt.Sprintf(a.Warning, on), "Why": r.why(a.screen, on), "Back": a.screen + "?" + a.back(on, r.query["pk"]).Encode()}
 }
 
 // act does an action, and sends the viewer to its subject or to what it has created.

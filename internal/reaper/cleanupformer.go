@@ -10,7 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
-// valuesAtOnce is how many values of former keys are in memory together.
+// valuesAtOnce is how many values are in memory together.
 const valuesAtOnce = 100
 
 // formerKeysOf returns the records of the keys that a cleanup names by its mapping and its templates.
@@ -42,28 +42,38 @@ func (c *cleanup) formerlyWritten(ctx context.Context, sweep Sweep, keys []strin
 		}
 		c.noteFields(rule, f.Tracked)
 
-		var requests []rediscache.KeyRequest
-		for _, key := range keys {
-			if _, fits := rule.Parse(key); fits {
-				requests = append(requests, rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()})
-			}
+		own, err := ownValues(ctx, sweep, rule, keys)
+		if err != nil {
+			return nil, err
 		}
-
-		for some := range slices.Chunk(requests, valuesAtOnce) {
-			held, err := sweep.Read(ctx, some)
-			if err != nil {
-				return nil, err
-			}
-			for i, request := range some {
-				if forms.Wrote(rule, request.Key, held[i]) {
-					written = append(written, request.Key)
-				}
-			}
-		}
+		written = append(written, own...)
 	}
 
 	slices.Sort(written)
 	return slices.Compact(written), nil
+}
+
+// ownValues returns the keys that fit a mapping, and have a value that it has written.
+func ownValues(ctx context.Context, sweep Sweep, rule *mapping.Mapping, keys []string) (own []string, err error) {
+	var requests []rediscache.KeyRequest
+	for _, key := range keys {
+		if _, fits := rule.Parse(key); fits {
+			requests = append(requests, rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()})
+		}
+	}
+
+	for some := range slices.Chunk(requests, valuesAtOnce) {
+		held, err := sweep.Read(ctx, some)
+		if err != nil {
+			return nil, err
+		}
+		for i, request := range some {
+			if forms.IsOwn(rule, request.Key, held[i]) {
+				own = append(own, request.Key)
+			}
+		}
+	}
+	return own, nil
 }
 
 // noteFields adds the fields of a cache of hashes. If an earlier release may have left others in them, the whole keys must go.

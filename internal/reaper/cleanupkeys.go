@@ -44,7 +44,9 @@ func (c *cleanup) removable(ctx context.Context, sweep Sweep, keys []string) ([]
 			return nil, err
 		}
 		keys = slices.DeleteFunc(keys, func(key string) bool { return !anyParses(rules, key) })
-		keys = slices.DeleteFunc(keys, mapping.SpecOf(own.Spec).Keeps)
+		if keys, err = c.withoutOtherData(ctx, sweep, rules[0], keys); err != nil {
+			return nil, err
+		}
 		c.noteFields(rules[0], own.Tracked)
 		if kind := rules[0].Removes(); kind != "" { // a key of another type belongs to another program
 			if keys, err = sweep.OfType(ctx, keys, kind); err != nil {
@@ -66,6 +68,20 @@ func (c *cleanup) removable(ctx context.Context, sweep Sweep, keys []string) ([]
 	}
 	c.at.Spared += uint64(matched - len(keys))
 	return keys, nil
+}
+
+// withoutOtherData leaves out the keys under keep. A cache that recognizes its own values may own its prefix only by default, so
+// there it leaves out every other value.
+func (c *cleanup) withoutOtherData(ctx context.Context, sweep Sweep, rule *mapping.Mapping, keys []string) ([]string, error) {
+	if spec := rule.Spec(); !spec.OwnsPrefix || !spec.RecognizesOwnValues() {
+		return slices.DeleteFunc(keys, spec.Keeps), nil
+	}
+
+	own, err := ownValues(ctx, sweep, rule, keys)
+	if err == nil {
+		c.at.Spared += uint64(len(keys) - len(own))
+	}
+	return own, err
 }
 
 func anyParses(rules []*mapping.Mapping, key string) bool {

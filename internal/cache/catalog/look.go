@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -38,6 +39,9 @@ func look(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target 
 	for i, key := range keys {
 		shown := &out.Keys[i]
 		*shown = api.CachedKey{Key: key, Type: held[i].Type, TTLMs: held[i].TTLMillis, Have: shownActual(rule, masked, held[i]), Guard: shownGuard(rule.Guard(key), guards[i])}
+		if row == nil && held[i].Type != mapping.TypeNone && orphan.Classify(rule, key, held[i]) != orphan.Owned {
+			out.NeedsApproval = true
+		}
 		if !rule.NeedsRow() {
 			shown.Verdict = foreignVerdict(rule, key, row, held[i])
 			continue

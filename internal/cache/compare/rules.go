@@ -265,7 +265,7 @@ func (r *rules) compareWithoutRow(tuple, keys []string, values []mapping.Actual)
 		switch {
 		case value.Type == mapping.TypeNone:
 			continue
-		case !r.mapping.MayHaveType(value.Type):
+		case !r.mapping.MayHaveType(value.Type), r.isProtected(keys[i], value):
 			all.Foreign = true
 			continue
 		}
@@ -278,6 +278,11 @@ func (r *rules) compareWithoutRow(tuple, keys []string, values []mapping.Actual)
 		}
 	}
 	return all, nil
+}
+
+// isProtected reports whether keep covers a key without a row. It examines the value only if a pattern matches.
+func (r *rules) isProtected(key string, value mapping.Actual) bool {
+	return r.mapping.Spec().Keeps(key) && orphan.Classify(r.mapping.Whole(), key, value) == orphan.Unrelated
 }
 
 // judgeOrphans is compareWithoutRow for an adopted cache. A key is a difference only if it is to be deleted, or a person is asked.

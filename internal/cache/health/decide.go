@@ -95,7 +95,7 @@ func (f *Facts) withReconciliation(found *finding) *finding {
 	switch {
 	case p.ID == 0:
 		return found
-	case p.AwaitsPerson():
+	case p.State == fsm.ReconciliationAwaitingApproval:
 		found.state = api.CacheDifferent
 		found.reason = api.CacheAwaitsApproval
 		found.why += "; " + p.Reason + ". " + f.choices()

@@ -112,7 +112,7 @@ func (f *Facts) needsRepair(need fsm.Need, repair Repair) *finding {
 	}
 
 	p := f.Unfinished
-	aboutToBeReplaced := p.AwaitsPerson() && isAutomatic(p) && p.ID != need.Reconciliation
+	aboutToBeReplaced := p.State == fsm.ReconciliationAwaitingApproval && isAutomatic(p) && p.ID != need.Reconciliation
 	if aboutToBeReplaced {
 		return found
 	}

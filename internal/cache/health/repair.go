@@ -55,7 +55,7 @@ func (f *Facts) nextRepair() (repair Repair) {
 	if f.Found != nil {
 		return Repair{Command: f.repairOfSpotted()}
 	}
-	if f.asksAboutOrphans() && f.Unfinished.Revision != f.Mapping.Revision { // the change may be the answer
+	if f.Unfinished.ApprovalFor == fsm.ApproveOrphans && f.Unfinished.Revision != f.Mapping.Revision { // the change may be the answer
 		return Repair{Command: fsm.CancelReconciliation{ID: f.Unfinished.ID}}
 	}
 
@@ -117,13 +117,9 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 	case need.Fill != 0 && need.Reconciliation == 0 && !f.Follows:
 		// A row that changed between its reading and the moment from which changes arrive would stay stale.
 		return Repair{AwaitsChanges: true}
-	case running && p.Routine && !need.Routine && p.Removals > 0 && f.Spec.Mode != mapping.Invalidate:
+	case running && p.Routine && !need.Routine && p.Removals == fsm.TokenMax && f.Spec.Mode != mapping.Invalidate:
 		// It may find keys now whose removal a person has to approve.
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
-	case awaitsApproval && !p.AwaitsPerson() && need.Routine:
-		// This holds even if the cause has come again since. Otherwise frequent cascades would keep every scan from
-		// removing what it has found.
-		return Repair{Command: fsm.ApproveReconciliation{ID: p.ID, Limit: fsm.TokenMax, WallMs: uint64(f.Now.UnixMilli())}}
 	case unfinished && p.ID == need.Reconciliation:
 		return Repair{}
 	case running && isAutomatic(p): // its end shows whether the next one must wait

@@ -158,6 +158,7 @@ func (d *checking) onlyMends() bool {
 	}
 	old := *d.old
 	old.OwnsPrefix = d.spec.OwnsPrefix
+	old.Keep = d.spec.Keep
 	old.SkipTables = d.spec.SkipTables
 	return d.record.Changed != "" || len(d.record.Misfits) > 0 || len(Changes(&old, d.spec)) == 0
 }

@@ -99,7 +99,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 }
 
 // repairsSurplus reports whether the values with a dropped column are about to be invalidated. That repair compares all rows too, and
-// a fill would turn it into one for missed changes, which deletes keys without a row.
+// a fill would turn it into one for missed changes, which asks about keys without a row.
 func repairsSurplus(s *fsm.State, name string) bool {
 	need, _ := s.NeedOf(name)
 	return need.Surplus

@@ -10,7 +10,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/cache/health"
-	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -52,7 +51,7 @@ type Checker interface {
 type Keyspace interface {
 	Survey(ctx context.Context, asked api.SurveyRequest, allDatabases bool) (api.Survey, error)
 	ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all []adopt.Template, whole bool, err error)
-	FindOrphans(ctx context.Context, present fsm.Mapping, planned *mapping.Mapping) (adopt.Orphans, orphan.Occasion, error)
+	FindOrphans(ctx context.Context, name string, planned *mapping.Mapping) (adopt.Orphans, error)
 	SimilarKeys(ctx context.Context, rule *mapping.Mapping, template string) string
 	ExaminePrefix(ctx context.Context, target, prefix string, within time.Duration) (adopt.Covered, error)
 	CacheUnder(prefix, target, except string) string

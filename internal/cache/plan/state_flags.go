@@ -151,7 +151,6 @@ func (d *stating) takeMode() error {
 	} else if d.spec.Mode == mapping.Invalidate {
 		d.spec.Compare, d.spec.Columns = nil, nil
 		d.spec.IgnoreChanges = nil
-		d.spec.Keep = nil
 		d.spec.Fold = strings.Replace(d.spec.Fold, mapping.FoldBoth, mapping.FoldLower, 1)
 	}
 

@@ -62,7 +62,7 @@ func (d *stating) locate(ctx context.Context) (err error) {
 // takeKeep adds the patterns of the request. A file that does not mention them leaves them as they are, because they protect data.
 func (d *stating) takeKeep() {
 	s := &d.spec
-	isOpen := len(s.Keep) == 0 && s.Mode == mapping.Invalidate && !d.isConfirmed
+	isOpen := len(s.Keep) == 0 && !d.isConfirmed
 	if isOpen && d.old != nil {
 		s.Keep = d.old.Keep
 	}

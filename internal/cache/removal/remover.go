@@ -153,6 +153,10 @@ func (r Remover) awaitKeys(ctx context.Context, begun *Begun) error {
 
 func (r Remover) reportKeys(done api.Cleanup) {
 	r.Step("keys", "removed %s from %s", text.Thousands(done.Removed), done.Target)
+	if done.Spared > 0 {
+		r.Step("keys", "left %s that this cache has not written; quiesce cleanup new --target %s --pattern %s counts what is left, and removes it with --yes",
+			text.Count(done.Spared, "key"), done.Target, text.Shell(done.Patterns[0]))
+	}
 }
 
 // reportFormerKeys returns no error, because the cache is gone in any case.

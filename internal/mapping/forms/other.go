@@ -66,6 +66,41 @@ func Wrote(m *mapping.Mapping, key string, actual mapping.Actual) bool {
 	return Other(m, tuple, nil, actual) == ""
 }
 
+// IsOwn reports whether the value of a key without a row is one that the mapping has written, so that deleting it loses nothing. It
+// asks for more than [Wrote]: where values name their columns, a draft with only some of them, or with an expiry of its own, is not.
+func IsOwn(m *mapping.Mapping, key string, actual mapping.Actual) bool {
+	spec := m.Spec()
+	switch {
+	case !Wrote(m, key, actual):
+		return false
+	case !spec.RecognizesOwnValues():
+		return true
+	case spec.NegativeTTLMillis > 0 && string(actual.Value) == "null":
+		return true
+	case actual.Type != spec.Encoding.Type(), (actual.TTLMillis != mapping.NoExpiry) != (spec.TTLMillis > 0):
+		return false
+	case m.IsGroup():
+		return true
+	}
+
+	present := map[string]json.RawMessage{}
+	for _, f := range actual.Fields {
+		present[f.Name] = nil
+	}
+	if spec.Encoding == mapping.JSON && json.Unmarshal(actual.Value, &present) != nil {
+		return false
+	}
+
+	for i, column := range m.Selected() {
+		_, exists := present[spec.Columns[i].Field()]
+		mayBeAbsent := spec.Encoding == mapping.Hash && column.Nullable
+		if !exists && !mayBeAbsent {
+			return false
+		}
+	}
+	return true
+}
+
 // otherFields describes the first field of a hash that the mapping would overwrite and that has a foreign format. A column
 // may hold such a format itself, so a field does not count if the row's own value has one.
 func otherFields(m *mapping.Mapping, tuple []string, row *mapping.Row, held []mapping.Field) string {

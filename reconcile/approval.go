@@ -1,0 +1,87 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/spot"
+)
+
+// This file says which keys without a row an approval covers. After an approval, the scan begins again, and checks each key once more.
+//
+// A person's approval covers only the keys that the question has listed. The leader keeps that list in memory. A later leader knows only
+// the examples in the record, so it asks again about the other keys. The leader's own approval has the largest limit, and covers only
+// the values that Quiesce has written.
+
+// listing has the keys of a question.
+type listing struct {
+	keys       tupleSet
+	isComplete bool // it has every key that the question has counted
+}
+
+// approval is what the present scan may delete.
+type approval struct {
+	isLeaders bool
+	listed    *listing
+	left      uint64 // further keys, by the person's limit
+}
+
+func (p *reconciliation) presentApproval() approval {
+	a := approval{isLeaders: p.logged.Removals == fsm.TokenMax, listed: p.memory.listing.Load(), left: p.logged.Removals - p.logged.Keys.Removed}
+	if a.listed != nil {
+		return a
+	}
+
+	a.listed = &listing{}
+	for _, example := range p.logged.Samples {
+		if example.Class == spot.ClassOrphan {
+			a.listed.keys.add(example.Key)
+		}
+	}
+	return a
+}
+
+// spend reports whether the approval covers a key, and counts the key towards the limit if so.
+func (a *approval) spend(key string, isOwn bool) bool {
+	if a.isLeaders {
+		return isOwn
+	}
+	if a.left == 0 || !a.listed.keys.has(key) {
+		return false
+	}
+	a.left--
+	return true
+}
+
+// isNewcomer reports whether a key has appeared after the question. It cannot have missed a change then, so nobody is asked about it.
+// Otherwise visitors who keep creating keys would cause one question after another.
+func (a *approval) isNewcomer(key string) bool { return a.listed.isComplete && !a.listed.keys.has(key) }
+
+// needsNoPerson reports whether the leader approves the removal of the values that it has written itself. It does so if ordinary writes
+// have deleted their rows, or if only a few deletions were missed.
+func (k *keyPhase) needsNoPerson(waiting uint64) bool {
+	record, err := k.mappingRecord()
+	if err != nil || k.isAdopted() || k.approval.isLeaders || k.question.foreign >= waiting {
+		return false
+	}
+
+	var need fsm.Need
+	k.log.View(func(s *fsm.State) { need, _ = s.NeedOf(k.name) })
+	if k.logged.Routine {
+		// This holds even if the cause has come again since. Otherwise frequent cascades would keep every scan from removing what it has found.
+		return need.Routine
+	}
+	return k.logged.Removals == 0 && k.logged.Cause != fsm.CauseFill && health.MissedFewDeletions(k.logged, record)
+}
+
+// approveItself logs the question and its answer in one entry, so that nobody is alerted.
+func (k *keyPhase) approveItself(ctx context.Context) error {
+	question := fsm.AskForApproval{ID: k.logged.ID, ApprovalFor: fsm.ApproveOrphans, Reason: "Redis has the values of deleted rows"}
+	answer := fsm.ApproveReconciliation{ID: k.logged.ID, Limit: fsm.TokenMax, WallMs: uint64(time.Now().UnixMilli()), Queue: true}
+
+	_, err := k.log.Propose(ctx, fsm.Op{Command: question}, fsm.Op{Command: answer})
+	return errors.Join(errMoved, err)
+}
