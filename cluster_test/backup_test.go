@@ -92,7 +92,7 @@ func TestBackup_RestoreBringsBackLocksForAsLongAsTheirSessionsLive(t *testing.T)
 	begun := time.Now()
 	restore(t, c, c.Follower(), backup)
 	late, done := harness.Lateness(t), time.Now()
-	if held := locksUnder(c, ""); held["held"].Name == "" || held["later"].Name != "" {
+	if held := locksUnder(c, ""); held["held"].Name == "" || held["later"].HoldersTotal != 0 {
 		t.Errorf("restored: %+v", held)
 	}
 	waiting := park(t, c, c.Follower(), live.session, "held")

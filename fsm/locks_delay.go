@@ -46,16 +46,21 @@ func (l *locks) delay(g Grant) {
 	l.putDelay(g.Name, d)
 }
 
-// holdOn blocks the name of a grant that ends, for the rest of its least hold. It does not if an operator has asked for
-// the lock, or if the owner never learned of the grant and so has done nothing.
+// holdOn blocks the name of a grant that ends, for the rest of its least hold.
 func (l *locks) holdOn(g Grant) {
+	if l.leavesHold(g) {
+		l.putDelay(g.Name, lockDelay{until: max(l.DelayedUntil(g.Name), g.HoldUntil), held: true, token: l.tokenOf[g.Session]})
+	}
+}
+
+// leavesHold reports whether a least hold outlasts a grant that ends now. It does not if an operator has asked for the
+// lock, or if the owner never learned of the grant and so has done nothing.
+func (l *locks) leavesHold(g Grant) bool {
 	if g.HoldUntil <= l.counters.Now || g.RevokeAt != 0 || g.Unconfirmed {
-		return
+		return false
 	}
-	if t, waited := l.tickets.get(g.Ticket); waited && !t.Claimed {
-		return
-	}
-	l.putDelay(g.Name, lockDelay{until: max(l.DelayedUntil(g.Name), g.HoldUntil), held: true, token: l.tokenOf[g.Session]})
+	t, waited := l.tickets.get(g.Ticket)
+	return !waited || t.Claimed
 }
 
 func (l *locks) putDelay(name string, d lockDelay) {

@@ -144,9 +144,10 @@ func (c *cli) backupRestore() *cobra.Command {
 		Short: "Replace the state of the cluster with a backup",
 		Long: `Replace the state of the cluster with a backup, on every node and without a restart.
 
-Everything that was written since the backup is lost. Holders lose newer locks and sessions. Newer events that
-were not delivered are gone: run a reconciliation with --repair for each mapping. The output names each cache
-that goes, comes back or changes; --dry-run shows that beforehand.
+Everything that was written since the backup is lost. Holders lose newer locks and sessions, and nobody else
+gets such a lock before its holder's lease has ended. Newer events that were not delivered are gone: run a
+reconciliation with --repair for each mapping. The output names each cache that goes, comes back or changes;
+--dry-run shows that beforehand.
 
 A cluster that has access tokens keeps them, and takes those of the backup only with --with-tokens.
 
