@@ -1,0 +1,38 @@
+package secret
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestIsColumn_FindsSecretsInEverySpellingAndSparesTheirTwins(t *testing.T) {
+	t.Parallel()
+	for origin, c := range map[string]struct{ secret, harmless string }{
+		"Laravel": {"password remember_token two_factor_secret two_factor_recovery_codes api_token token",
+			"email_verified_at two_factor_confirmed_at tokenable_type tokenable_id access_token_id abilities"},
+		"Django": {"password session_key client_secret", "last_login is_superuser expire_date"},
+		"Rails": {"encrypted_password reset_password_token unlock_token password_digest remember_digest otp_secret otp_backup_codes",
+			"reset_password_sent_at remember_created_at sign_in_count digest"},
+		"WordPress":        {"user_pass user_activation_key post_password", "user_login meta_key"},
+		"ASP.NET Identity": {"PasswordHash SecurityStamp PasswordSalt", "ConcurrencyStamp AccessFailedCount ProviderKey TwoFactorEnabled"},
+		"NextAuth":         {"refresh_token id_token sessionToken accessToken oauth_token_secret", "token_type refresh_token_expires_in accessTokenExpires"},
+		"Keycloak":         {"SECRET_DATA CREDENTIAL_DATA SALT REGISTRATION_TOKEN", "USER_LABEL CREDENTIAL_ID"},
+		"camel case":       {"refreshToken apiKey APIKey myAPIKey userOTP hashedPassword issuedToken", "passwordChangedAt apiKeyID tokenIDs isSecret hasPassword"},
+		"run together": {"refreshtoken passwordhash APIKEY userpass secretkey pwdhash passwd",
+			"tokencount apikeyid PASSWORDCHANGEDAT issecret passwordless"},
+		"plurals and digits": {"tokens api_keys secrets password2 token_1 oauth2token passwordmd5 pwd1", "address2 token_count2"},
+		"facts":              {"password_android token_wechat", "password_changed_at token_count api_key_id is_secret secret_name otp_enabled"},
+		"other words":        {"pass pw salt", "passenger passport compass bypass tokenizer secretary basalt footprint keyboard author_key"},
+	} {
+		for name := range strings.FieldsSeq(c.secret) {
+			if !IsColumn(name) {
+				t.Errorf("%s: %s counts as harmless, want secret", origin, name)
+			}
+		}
+		for name := range strings.FieldsSeq(c.harmless) {
+			if IsColumn(name) {
+				t.Errorf("%s: %s counts as secret, want harmless", origin, name)
+			}
+		}
+	}
+}
