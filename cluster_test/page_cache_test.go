@@ -65,8 +65,9 @@ func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
 	v.sees(v.open("plan?source=main&table=notes&ttl=soon", ""), 200, "The expiry must be", `!name="shown"`)
 
 	settings := url.Values{"source": {"main"}, "table": {table}, "name": {"users"}, "key": {servers.Prefix + "u:{id}"}, "ttl": {"7d"}}.Encode()
-	form := v.confirmation(settings, servers.Prefix+"u:1", "&lt;img/src=x&gt;", "password looks secret", "After 7 days", "binary log",
+	form := v.confirmation(settings, servers.Prefix+"u:1", "&lt;img/src=x&gt;", "password is left out, because it looks secret", "Cache password", "After 7 days", "binary log",
 		"!hunter2", "!<img/", "!cannot create them", "!problem")
+	v.confirmation(settings+"&include=password", `name="include" value="password" checked`, "***", "!hunter2", "!looks secret")
 	v.sees(v.open("plan", form, "Origin", "https://other.example"), 403)
 	v.sees(v.open("plan", settings), 400)
 	v.sees(v.open("plan", form+"&exclude=password"), 200, "Nothing was added", "!looks secret")

@@ -44,7 +44,7 @@ func (w *world) addCache(t harness.T) {
 	w.await(t, "Choose a table", markup)
 	w.shoot(t, "add-tables")
 	w.press(t, "Customers", enter)
-	w.await(t, "customers:1", "Ada Lovelace", markup, "password looks secret", "***")
+	w.await(t, "customers:1", "Ada Lovelace", markup, "password is left out, because it looks secret")
 	w.shoot(t, "add-plan")
 	if n := must(t, w.tab, chromedp.Evaluate[int](`document.querySelectorAll("main img").length`)); n > 0 {
 		t.Error("a value has become an image")
@@ -53,7 +53,7 @@ func (w *world) addCache(t harness.T) {
 	w.await(t, "After 7 days")
 	w.press(t, " password", " ")
 	w.press(t, "Add the cache", enter)
-	w.await(t, "Nothing was added") // the plan that was shown still had that column
+	w.await(t, "Nothing was added") // the plan that was shown had a warning about that column
 	w.press(t, "Add the cache", enter)
 	w.await(t, "The cache was added.", "customers is in step", "first fill: 299 written", "customers:{id}")
 	w.shoot(t, "add-done")

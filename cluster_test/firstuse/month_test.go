@@ -102,7 +102,7 @@ func (m *team) expected() map[string]string {
 		key, fields := m.file.key, map[string]any{}
 		for i, name := range names {
 			key = strings.ReplaceAll(key, "{"+name+"}", cells[i].String)
-			if cells[i].Valid && !slices.Contains(strings.Split(m.file.exclude, ", "), name) && name != "totp_secret" {
+			if cells[i].Valid && !slices.Contains(strings.Split(m.file.exclude, ", "), name) && name != "password" && name != "totp_secret" {
 				fields[name] = cells[i].String
 			}
 		}

@@ -58,7 +58,8 @@ If a step fails, fix the problem that it reports and run the command again. If t
 settings that you pass as flags are changed. For example, --way switches between triggers and the binary log.
 
 By default the table is called NAME, the keys are NAME:{primary key}, and a value is a JSON object with all
-columns. For anything else write a mapping file, see docs/mappings.md, and pass it with -f.
+columns, except for those that look secret, such as password_hash. --columns '*,password_hash' adds such a column.
+For anything else write a mapping file, see docs/mappings.md, and pass it with -f.
 If your application fills a cache itself, use quiesce cache adopt instead.
 
 Triggers need a MySQL account: quiesce source tables prints one. Its DSN comes from --mysql, from
@@ -66,7 +67,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 		Example: `  quiesce cache add orders
   quiesce cache add orders --embed order_items
   quiesce cache add articles --parent users --columns users.name
-  quiesce cache add users --key 'user:{email}' --exclude password --dry-run
+  quiesce cache add users --key 'user:{email}' --exclude salary --dry-run
   quiesce cache add orders --key 'order:{id}' --columns id,status,total --ttl 24h
   quiesce cache add users --table 'tenant_*.users' --key 't:{shard}:user:{id}'`,
 		Args: takes(cobra.ExactArgs(1)),
@@ -86,7 +87,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVar(&asked.key, "key", "", "template of the keys, such as 'order:{id}' (default NAME:{primary key})")
 	flags.StringVar(&asked.escape, "escape", "",
 		"how to escape a separator inside a part of a key: percent (as in URLs) or none (default percent without --key)")
-	flags.StringSliceVar(&asked.columns, "columns", nil, "columns to include in the value, separated by commas, or '*' (default all)")
+	flags.StringSliceVar(&asked.columns, "columns", nil, "columns to include in the value, separated by commas, or '*' (default all that do not look secret)")
 	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns to leave out, separated by commas; write TABLE.COLUMN for another table")
 	flags.StringArrayVar(&asked.embed, "embed", nil, "include the related rows of this table, joined by its foreign key or as TABLE:COLUMN; can be repeated")
 	flags.StringArrayVar(&asked.parents, "parent", nil,

@@ -19,6 +19,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -476,6 +477,9 @@ func writeGuess(w io.Writer, key string, columns []mapping.Column, a attempt) {
 		}
 		if c.String {
 			line += ", string: true"
+		}
+		if secret.IsColumn(c.Name) && !slices.Contains(a.spec.PrimaryKey, c.Name) {
+			line += ", mask: true"
 		}
 		line += "}"
 		if slices.Contains(a.guessed.Differing, c.Name) {

@@ -92,6 +92,7 @@ func plan(r *reader) data {
 
 	name, request, mistake := cacheRequest(r.query)
 	out := data{"Name": name, "Table": table, "TableName": r.query.Get("table"), "Targets": read[api.Targets](r, "/v1/targets"), "Ways": waysOf(r, source)}
+	out["Withheld"] = withheldColumns(table, nil, r.query)
 	if mistake != "" {
 		r.note(mistake)
 		return out
@@ -109,7 +110,8 @@ func plan(r *reader) data {
 
 	out["Plan"], out["Warnings"], out["Command"] = found, warningsOf(found), addCommand(name, request)
 	if len(found.Spec) > 0 {
-		out["Spec"] = decodeSpec(r, found.Spec)
+		spec := decodeSpec(r, found.Spec)
+		out["Spec"], out["Withheld"] = spec, withheldColumns(table, spec, r.query)
 	}
 	if len(found.Obstacles) == 0 {
 		out["Shown"] = fingerprint(found)
@@ -213,9 +215,11 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 	if form.Has("owns_prefix") {
 		request.OwnsPrefix = new(true)
 	}
-	if form.Has("change") { // the form has all of these settings, so what it leaves out is not kept
+	if form.Has("change") || form.Has("include") {
 		unticked := slices.DeleteFunc(slices.Clone(form["was_excluded"]), func(name string) bool { return slices.Contains(request.Exclude, name) })
-		request.Columns = append([]string{"*"}, unticked...)
+		request.Columns = slices.Concat([]string{"*"}, unticked, form["include"])
+	}
+	if form.Has("change") { // the form has all of these settings, so what it leaves out is not kept
 		request.TTLMs = new(int64(0))
 	}
 

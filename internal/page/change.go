@@ -1,10 +1,12 @@
 package page
 
 import (
+	"net/url"
 	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // showPresentSettings fills the form of a change with the settings that the cache has. It reports whether it could read them.
@@ -28,10 +30,24 @@ func showPresentSettings(r *reader, table *api.Table) bool {
 	return true
 }
 
+// withheldColumns returns the columns that are cached only if the viewer names them: those that a plan leaves out unasked, and those
+// that the form names already. spec may be nil.
+func withheldColumns(table *api.Table, spec *api.MappingSpec, form url.Values) (names []string) {
+	for _, column := range table.Columns {
+		isLeftOut := spec != nil && !slices.ContainsFunc(spec.Columns, func(c api.MappingColumn) bool { return c.Name == column.Name })
+		canBeCached := mapping.NewColumn(column.Name, column.Type, column.Nullable).Kind != mapping.KindUnsupported
+		isWithheld := isLeftOut && canBeCached && !slices.Contains(form["exclude"], column.Name)
+		if isWithheld || slices.Contains(form["include"], column.Name) {
+			names = append(names, column.Name)
+		}
+	}
+	return names
+}
+
 // What the viewer can do about a note, by its setting, and about an obstacle, by its code.
 var (
 	adviceOnSetting = map[string]string{
-		"exclude":     `To keep it out of Redis, tick it under "Columns to leave out of the value".`,
+		"columns":     `You can choose the columns under "Settings".`,
 		"repair":      `Afterwards, "Repair all rows" removes all of them gradually.`,
 		"owns_prefix": `If you are sure, tick "No other program has keys of this form".`,
 	}

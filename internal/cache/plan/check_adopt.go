@@ -104,7 +104,7 @@ func (d *checking) adoptValues(found []adopt.Template) {
 	}
 
 	for _, t := range found {
-		columns := masked(t.Comparable(d.canCompare))
+		columns := d.masked(t.Comparable(d.canCompare))
 		hasOtherEncoding := s.Encoding != "" && s.Encoding != t.Encoding()
 		if len(columns) == 0 || hasOtherEncoding {
 			continue
@@ -145,7 +145,7 @@ func (d *checking) adoptColumn(t adopt.Template) {
 		return
 	}
 	s.Encoding = mapping.String
-	s.Columns = masked([]mapping.ColumnSpec{*t.Column})
+	s.Columns = d.masked([]mapping.ColumnSpec{*t.Column})
 	s.Compare = []string{t.Text}
 }
 
@@ -260,10 +260,11 @@ func (d *checking) noteDifferences(t adopt.Template, compared []string) {
 }
 
 // masked returns the columns with a mask on those that look secret, so that a difference does not show them.
-func masked(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
+func (d *draft) masked(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
+	t := d.valueTables()[0]
 	columns = slices.Clone(columns)
 	for i, c := range columns {
-		columns[i].Mask = secret.IsColumn(c.Name)
+		columns[i].Mask = secret.IsColumn(c.Name) && !t.isKey(t.column(c.Name)) && !slices.Contains(d.spec.PrimaryKey, c.Name)
 	}
 	return columns
 }

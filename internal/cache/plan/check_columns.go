@@ -34,7 +34,7 @@ func (d *checking) compareNewColumns(ctx context.Context) error {
 	found = slices.DeleteFunc(found, func(t adopt.Template) bool { return !slices.Contains(s.Compare, t.Text) })
 	votes := map[mapping.ColumnSpec]int{}
 	for _, t := range found {
-		for _, c := range masked(t.Comparable(d.canCompare)) {
+		for _, c := range d.masked(t.Comparable(d.canCompare)) {
 			if votes[c]++; votes[c] == len(found) && !lists(s.Columns, c.Name) {
 				s.Columns = append(slices.Clip(s.Columns), c)
 			}

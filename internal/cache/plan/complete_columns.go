@@ -2,13 +2,13 @@ package plan
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/secret"
-	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // valueTable is a table whose columns are in the values: the cache's own, an embedded one, or that of a parent.
@@ -18,7 +18,8 @@ type valueTable struct {
 	cached *[]mapping.ColumnSpec // in the draft's specification
 	former []mapping.ColumnSpec  // those that the present cache writes
 	where  []mapping.Condition
-	isOpen bool // it is embedded by its name alone
+	keys   []string // the columns by which its rows are found, unless those are its primary key
+	isOpen bool     // it is embedded by its name alone
 
 	isParent bool
 }
@@ -29,9 +30,10 @@ func (d *draft) valueTables() []valueTable {
 		old = *d.old
 	}
 
-	tables := []valueTable{{Table: d.table, cached: &d.spec.Columns, former: old.Columns, where: d.spec.Where}}
+	tables := []valueTable{{Table: d.table, cached: &d.spec.Columns, former: old.Columns, where: d.spec.Where, keys: d.spec.KeyColumns}}
 	for i, e := range d.spec.Embed {
 		t := valueTable{Table: d.embedded[e.Table], prefix: e.Table + ".", cached: &d.spec.Embed[i].Columns, where: e.Where, isOpen: len(e.On) == 0}
+		t.keys = slices.Collect(maps.Keys(e.On))
 		for _, former := range old.Embed {
 			if former.Table == e.Table {
 				t.former = append(t.former, former.Columns...)
@@ -42,6 +44,7 @@ func (d *draft) valueTables() []valueTable {
 
 	for i, p := range d.spec.Parents {
 		t := valueTable{Table: d.embedded[p.Table], prefix: p.Table + ".", cached: &d.spec.Parents[i].Columns, where: p.Where, isParent: true}
+		t.keys = slices.Collect(maps.Values(p.On))
 		for _, former := range old.Parents {
 			if former.Table == p.Table && former.Field() == p.Field() {
 				t.former = former.Columns
@@ -134,9 +137,13 @@ func (d *draft) addColumns(t valueTable) {
 				d.advise("left out", "columns", name+", which was excluded earlier", "naming it in --columns caches it again")
 			}
 		case all && !slices.Contains(d.added, name) && d.whyWithheld(t, c) != "":
-			d.caution("column %s is left out, because %s; name it under columns or exclude", name, d.whyWithheld(t, c))
+			d.noteWithheld(t, c)
 		case slices.Contains(d.added, name), all && c.Kind != mapping.KindUnsupported:
-			*t.cached = append(*t.cached, mapping.ColumnSpec{Name: c.Name, As: d.keptField(t, c.Name), Mask: d.looksSecret(c)})
+			keepsMask := t.hadColumn(c.Name, true) && !t.isKey(c)
+			*t.cached = append(*t.cached, mapping.ColumnSpec{Name: c.Name, As: d.keptField(t, c.Name), Mask: keepsMask})
+			if t.looksSecret(c) && !slices.Contains(d.added, name) {
+				d.caution("column %s looks secret, and stays only because the cache has it already; name it under columns or exclude", name)
+			}
 		case all:
 			d.note("left out", "column %s: values of type %s cannot be cached", name, c.Type)
 		case c.Kind != mapping.KindUnsupported:
@@ -149,7 +156,7 @@ func (d *draft) addColumns(t valueTable) {
 		slices.SortFunc(*t.cached, func(a, b mapping.ColumnSpec) int { return slices.Index(names, a.Name) - slices.Index(names, b.Name) })
 	}
 	if len(others) > 0 && d.keepsColumns && len(d.added) == 0 && t.prefix == "" && d.spec.Group == nil {
-		d.advise("left out", "columns", strings.Join(others, ", ")+", as before", "--columns '*' takes all columns that are not excluded")
+		d.advise("left out", "columns", strings.Join(others, ", ")+", as before", "--columns '*' takes all columns that are neither excluded nor look secret")
 	}
 }
 
@@ -162,20 +169,27 @@ func (d *draft) completeColumn(t valueTable, spec *mapping.ColumnSpec) {
 	if c.Kind == mapping.KindBinary && spec.Format == "" && d.spec.Encoding != mapping.Raw {
 		spec.Binary = cmp.Or(spec.Binary, mapping.BinaryHex)
 	}
-	if !d.looksSecret(c) {
-		return
-	}
-	wasUnmasked := slices.ContainsFunc(t.former, func(former mapping.ColumnSpec) bool { return former.Name == c.Name && !former.Mask })
-	spec.Mask = spec.Mask || !wasUnmasked
-	if !d.keepsColumns || !lists(t.former, c.Name) {
-		d.advise("warning", "exclude", "column "+c.Name+" looks secret, and everybody who can read Redis gets it",
-			"--exclude "+text.Shell(t.prefix+c.Name)+" leaves it out")
+	if t.looksSecret(c) && !t.hadColumn(c.Name, false) {
+		spec.Mask = true
 	}
 }
 
-func (d *draft) looksSecret(c mapping.Column) bool {
-	textual := c.Kind == mapping.KindBinary || c.Collation != ""
-	return textual && secret.IsColumn(c.Name) && c.KeyPart == 0 && !slices.Contains(d.spec.KeyColumns, c.Name)
+// hadColumn reports whether the present cache writes a column with a mask, or without one.
+func (t valueTable) hadColumn(name string, isMasked bool) bool {
+	return slices.ContainsFunc(t.former, func(c mapping.ColumnSpec) bool { return c.Name == name && c.Mask == isMasked })
+}
+
+// isKey reports whether a column identifies rows. A mapping cannot mask such a column.
+func (t valueTable) isKey(c mapping.Column) bool {
+	return c.KeyPart > 0 || slices.Contains(t.keys, c.Name)
+}
+
+// looksSecret reports whether a column has the name of a secret, and a type that can hold one. Keys and foreign keys are no secrets.
+func (t valueTable) looksSecret(c mapping.Column) bool {
+	isFreeText := c.Collation != "" && c.Base() != "enum" && c.Base() != "set"
+	canHoldSecret := isFreeText || c.Kind == mapping.KindBinary || c.Kind == mapping.KindJSON || c.Base() == "uuid"
+	isReference := slices.ContainsFunc(t.ForeignKeys, func(k api.ForeignKey) bool { return k.On[c.Name] != "" })
+	return canHoldSecret && !t.isKey(c) && !isReference && secret.IsColumn(c.Name)
 }
 
 // hasFloat leaves out an embedded table that is spelled out, because exports have such tables without a codec.

@@ -1,0 +1,136 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// columnsWithMasks lists the columns of the values, with a star after each masked one.
+func columnsWithMasks(spec mapping.Spec) string {
+	var names []string
+	list := func(prefix string, columns []mapping.ColumnSpec) {
+		for _, c := range columns {
+			name := prefix + c.Name
+			if c.Mask {
+				name += "*"
+			}
+			names = append(names, name)
+		}
+	}
+
+	list("", spec.Columns)
+	for _, e := range spec.Embed {
+		list(e.Table+".", e.Columns)
+	}
+	return strings.Join(names, " ")
+}
+
+// newWorldWithSecrets has the secrets refreshToken and posts.editToken, beside columns that only sound like secrets.
+func newWorldWithSecrets(t *testing.T) *world {
+	w := newWorld(t)
+	w.users.Columns = []api.TableColumn{column("id", "int"), column("refreshToken", varchar), column("tokens", "int"), column("secretary", varchar)}
+	w.users.UniqueKeys = [][]string{{"id"}, {"refreshToken"}}
+	w.posts.Columns = []api.TableColumn{column("id", "int"), column("user_id", "int"), column("editToken", varchar)}
+	return w
+}
+
+func TestSecret_IsCachedOnlyIfItIsNamed(t *testing.T) {
+	t.Parallel()
+	const (
+		harmless = "id tokens secretary"
+		withheld = "column refreshToken is left out, because it looks secret; "
+		embedded = "column posts.editToken is left out, because it looks secret; "
+	)
+	for request, want := range map[string]struct{ columns, warning string }{
+		"add":                                 {harmless, withheld + "--columns '*,refreshToken' caches it"},
+		"add --columns *":                     {harmless, withheld},
+		"-f {way: binlog}":                    {harmless, withheld},
+		"apply {}":                            {harmless, withheld + "to cache it, list it"},
+		"add --exclude refreshToken":          {harmless, ""},
+		"add --columns *,refreshToken":        {"id refreshToken* tokens secretary", ""},
+		"apply {columns: [id, refreshToken]}": {"id refreshToken*", ""},
+		"add --key u:{refreshToken}":          {"id refreshToken tokens secretary", ""},
+		"add --embed posts":                   {harmless + " posts.id posts.user_id", embedded + "--columns '*,posts.editToken' caches it"},
+		"apply {embed: [posts]}":              {harmless + " posts.id posts.user_id", embedded},
+		"add --embed posts --columns id,posts.editToken": {"id posts.id posts.user_id posts.editToken*", ""},
+	} {
+		w := newWorldWithSecrets(t)
+		plan := w.plan(w.request(request))
+		if got := columnsWithMasks(mapping.SpecOf(plan.Spec)); got != want.columns || len(plan.Obstacles) > 0 {
+			t.Errorf("%s caches %q with the obstacles %v, want %q", request, got, plan.Obstacles, want.columns)
+		}
+
+		isWanted := func(note api.CacheNote) bool {
+			return note.Setting == "columns" && strings.HasPrefix(note.Text, want.warning)
+		}
+		if slices.ContainsFunc(plan.Notes, isWanted) != (want.warning != "") {
+			t.Errorf("%s has the notes %v, want the warning %q", request, plan.Notes, want.warning)
+		}
+	}
+}
+
+func TestSecret_NeedsATypeThatCanHoldOneAndIsNoKey(t *testing.T) {
+	t.Parallel()
+	const collation = "utf8mb4_general_ci"
+	table := valueTable{Table: api.Table{ForeignKeys: []api.ForeignKey{{Parent: "cards", On: map[string]string{"card_token": "token"}}}}}
+	for c, want := range map[api.TableColumn]bool{
+		{Name: "token", Type: "text", Collation: collation}:              true,
+		{Name: "token", Type: "varbinary(32)"}:                           true,
+		{Name: "token", Type: "json"}:                                    true,
+		{Name: "token", Type: "uuid"}:                                    true,
+		{Name: "token", Type: "bigint"}:                                  false,
+		{Name: "token", Type: "datetime"}:                                false,
+		{Name: "token", Type: "enum('a','b')", Collation: collation}:     false,
+		{Name: "token", Type: varchar, Collation: collation, KeyPart: 1}: false,
+		{Name: "card_token", Type: varchar, Collation: collation}:        false,
+	} {
+		if got := table.looksSecret(columnOf(c)); got != want {
+			t.Errorf("%+v looks secret: %t, want %t", c, got, want)
+		}
+	}
+}
+
+// The stored cache has secrets without a mask, and a mask on a harmless column.
+func TestSecret_ThatACacheHasStaysUntilItIsExcluded(t *testing.T) {
+	t.Parallel()
+	h := &history{world: newWorldWithSecrets(t), excluded: map[string]bool{}}
+	stored := mapping.SpecOf(h.plan(h.request("apply {embed: [posts]}")).Spec)
+	stored.Columns = []mapping.ColumnSpec{{Name: "id"}, {Name: "refreshToken"}, {Name: "tokens"}, {Name: "secretary", Mask: true}}
+	stored.Embed[0].Columns = []mapping.ColumnSpec{{Name: "id"}, {Name: "user_id"}, {Name: "editToken"}}
+	h.carryOut(api.CachePlan{Name: cache, Spec: encoded(stored), Setup: &api.MappingSetup{}})
+
+	const all = "id refreshToken tokens secretary* posts.id posts.user_id posts.editToken"
+	for request, want := range map[string]string{
+		"add":                    all,
+		"add --columns *":        all,
+		"apply {embed: [posts]}": all,
+		h.export():               all,
+		"add --exclude refreshToken,posts.editToken": "id tokens secretary* posts.id posts.user_id",
+	} {
+		plan := h.plan(h.request(request))
+		if got := columnsWithMasks(mapping.SpecOf(plan.Spec)); got != want || len(plan.Obstacles) > 0 {
+			t.Errorf("%s caches %q with the obstacles %v, want %q", request, got, plan.Obstacles, want)
+		}
+	}
+
+	notes := h.plan(h.request("apply {embed: [posts]}")).Notes
+	if !slices.ContainsFunc(notes, func(note api.CacheNote) bool { return strings.HasPrefix(note.Text, "column refreshToken looks secret") }) {
+		t.Errorf("got the notes %v, want a warning about the secret that the file does not name", notes)
+	}
+}
+
+func TestSecret_OfAnAdoptedCacheIsMaskedUnlessItIsAKey(t *testing.T) {
+	t.Parallel()
+	w := newWorldWithSecrets(t)
+	w.migrate("add apiKey")
+	d := &draft{table: w.users, spec: mapping.Spec{PrimaryKey: []string{"id"}, KeyColumns: []string{"refreshToken"}}}
+
+	got := columnsWithMasks(mapping.Spec{Columns: d.masked([]mapping.ColumnSpec{{Name: "id"}, {Name: "refreshToken"}, {Name: "apiKey"}})})
+	if want := "id refreshToken apiKey*"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
