@@ -58,7 +58,7 @@ var house = map[string]room{
 	// Layer 0: no I/O.
 	"client/api":             {silent: true},
 	"fsm":                    {silent: true, own: []string{"internal/text"}, outside: []string{btree, cbor}},
-	"internal/mapping":       {silent: true, own: []string{"internal/text", "internal/zone"}, outside: []string{xNorm}},
+	"internal/mapping":       {silent: true, own: []string{"internal/secret", "internal/text", "internal/zone"}, outside: []string{xNorm}},
 	"internal/zone":          {},                                                                                                   // reads only what it embeds
 	"internal/mapping/forms": {silent: true, own: []string{"internal/mapping", "internal/secret"}, outside: []string{msgpack, s2}}, // reads values that other programs cache
 	// Any package may use it to truncate text, except client: applications that import client must not get it too.

@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/access"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -24,6 +25,13 @@ func (v view) seenBy(who caller) view {
 // showsKeysOf reports whether the caller may see the keys of a cache, or those of a whole target.
 func (v view) showsKeysOf(name string) bool {
 	return name != "" && v.who.rights.Cover(access.Operate, name)
+}
+
+// hasSecretKey reports whether the reports on a cache hide its keys from every caller. They do if the cache has been removed,
+// because nothing then shows that its keys were harmless.
+func (v view) hasSecretKey(name string) bool {
+	cache, exists := v.Mapping(name)
+	return !exists || mapping.SpecOf(cache.Spec).HasSecretKey()
 }
 
 func hideKeysOfReconciliation(x *api.Reconciliation) {

@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/secret"
+	"github.com/quiescehq/quiesce/internal/text"
 	"github.com/quiescehq/quiesce/reconcile/bound"
 	"github.com/quiescehq/quiesce/reconcile/schedule"
 )
@@ -259,7 +260,7 @@ func reconciliationOf(v view, x fsm.Reconciliation, under map[uint64]Reconciliat
 	if p, ok := under[x.ID]; ok && x.State == fsm.ReconciliationRunning {
 		out.Progress = &api.ReconciliationProgress{RowsPerSecond: p.RowsPerSecond, ETAMs: uint64(max(p.ETA, 0).Milliseconds()), Waiting: p.Waiting, Throttled: p.Throttled, Open: p.Open, ChunkRows: p.ChunkRows}
 	}
-	if !v.showsKeysOf(x.Mapping) {
+	if !v.showsKeysOf(x.Mapping) || v.hasSecretKey(x.Mapping) {
 		hideKeysOfReconciliation(&out)
 	}
 	return out
@@ -309,7 +310,12 @@ func findDifferences(v view, id string) (api.Differences, uint64, fsm.Code) {
 		return api.Differences{}, 0, fsm.CodeReconciliationNotFound
 	}
 	out := api.Differences{Index: v.Revision(), Differences: []api.Difference{}, Total: x.Counts.Differences() + x.AllOrphans()}
+	isSecret := v.hasSecretKey(x.Mapping)
 	for _, d := range x.Samples {
+		if isSecret {
+			out.Differences = append(out.Differences, api.Difference{PK: []string{}, Key: text.Hidden, Class: d.Class, Expected: text.Hidden, Actual: text.Hidden})
+			continue
+		}
 		out.Differences = append(out.Differences, api.Difference{PK: parts(d.PK), Key: d.Key, Class: d.Class, Expected: d.Expected, Actual: d.Actual,
 			ExpectedAt: d.ExpectedAt, ActualAt: d.ActualAt, Member: d.Member, ExpectedMember: d.ExpectedMember, ActualMember: d.ActualMember})
 	}

@@ -96,7 +96,7 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	if a.entry == nil { // the plan of a file has shown it
 		a.showSample()
 	}
-	writeNotComparable(a.out, last.NotComparable, a.spec)
+	writeNotComparable(a.out, last.NotComparable)
 	if end.Cache.Warning != "" {
 		a.step("warning", "%s", end.Cache.Warning)
 	}
@@ -176,7 +176,7 @@ func (a *addition) rowsLeftOut(fill api.Reconciliation) error {
 		return nil
 	}
 	a.step("rows", "%s of %s are in the cache", thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows))
-	writeNotComparable(a.out, fill.NotComparable, a.spec)
+	writeNotComparable(a.out, fill.NotComparable)
 	return advise(fmt.Errorf("%s of %s cannot be cached, for the reasons above", thousands(counts.NotComparable), text.Count(counts.Rows, "row")),
 		"the other rows are kept up to date; correct those rows or the mapping, and run the command again")
 }

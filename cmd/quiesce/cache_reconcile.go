@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 const (
@@ -353,8 +352,6 @@ func rawKey(parts []json.RawMessage) string {
 type reconciliationReport struct {
 	Reconciliation api.Reconciliation `json:"reconciliation" legacy:"pass"`
 	Differences    []api.Difference   `json:"differences"`
-
-	spec mapping.Spec // of its cache; needed only if some rows are not comparable
 }
 
 func (c *cli) reportOf(ctx context.Context, id string) (reconciliationReport, error) {
@@ -365,12 +362,6 @@ func (c *cli) reportOf(ctx context.Context, id string) (reconciliationReport, er
 	}
 	if err := c.call(ctx, http.MethodGet, path, nil, &out.Reconciliation); err != nil {
 		return out, err
-	}
-
-	// The report must not fail because its cache has been removed since.
-	var cache api.Mapping
-	if len(out.Reconciliation.NotComparable) > 0 && c.call(ctx, http.MethodGet, mappingPath(out.Reconciliation.Mapping), nil, &cache) == nil {
-		out.spec = mapping.SpecOf(cache.Spec)
 	}
 
 	var found api.Differences
@@ -392,7 +383,7 @@ func (c *cli) reconcileShow() *cobra.Command {
 			return c.show(report, func(w io.Writer) {
 				writeReconciliation(w, report.Reconciliation)
 				writeFound(w, report, differencesShown)
-				writeNotComparable(w, report.Reconciliation.NotComparable, report.spec)
+				writeNotComparable(w, report.Reconciliation.NotComparable)
 			})
 		},
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/text"
 	"github.com/quiescehq/quiesce/reconcile"
 	"github.com/quiescehq/quiesce/reconcile/bound"
 )
@@ -141,7 +142,9 @@ func (c *cli) compareOnce(ctx context.Context, asked onceAsked) error {
 	if err != nil {
 		return err
 	}
-	report.spec = servers.spec
+	if servers.spec.HasSecretKey() {
+		report.hideExamples()
+	}
 	return c.concludeReconciliation(report, servers.cache())
 }
 
@@ -489,6 +492,16 @@ func onceReport(log *solo.Log, task *reconcile.Task, id uint64) reconciliationRe
 		reconciliation.NotComparable = append(reconciliation.NotComparable, api.NotComparable{Reason: n.Reason, Rows: n.Rows, PK: partsOf(n.PK), Key: n.Key})
 	}
 	return out
+}
+
+// hideExamples removes the keys and values from a report, as a node does for a cache whose key looks secret.
+func (r *reconciliationReport) hideExamples() {
+	for i, d := range r.Differences {
+		r.Differences[i] = api.Difference{PK: []string{}, Key: text.Hidden, Class: d.Class, Expected: text.Hidden, Actual: text.Hidden}
+	}
+	for i, n := range r.Reconciliation.NotComparable {
+		r.Reconciliation.NotComparable[i] = api.NotComparable{Reason: n.Reason, Rows: n.Rows, PK: []string{}}
+	}
 }
 
 // partsOf returns the parts of an encoded key.

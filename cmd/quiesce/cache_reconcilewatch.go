@@ -16,8 +16,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -363,13 +361,8 @@ func writeFound(w io.Writer, r reconciliationReport, most int) {
 	}
 }
 
-// hasSecretKey reports whether the name of a column that identifies the rows or the keys of a cache suggests a password or a token.
-func hasSecretKey(spec mapping.Spec) bool {
-	return slices.ContainsFunc(slices.Concat(spec.PrimaryKey, spec.KeyColumns), secret.IsColumn)
-}
-
-// writeNotComparable prints each reason with its example. Like the status, it hides a key that looks secret.
-func writeNotComparable(w io.Writer, reasons []api.NotComparable, spec mapping.Spec) {
+// writeNotComparable prints each reason with its example, unless the report withholds that.
+func writeNotComparable(w io.Writer, reasons []api.NotComparable) {
 	if len(reasons) == 0 {
 		return
 	}
@@ -379,7 +372,7 @@ func writeNotComparable(w io.Writer, reasons []api.NotComparable, spec mapping.S
 		if n.Key != "" {
 			example = n.Key
 		}
-		if isWithheld := len(n.PK) == 0 && n.Key == ""; isWithheld || hasSecretKey(spec) {
+		if len(n.PK) == 0 && n.Key == "" {
 			example = text.Hidden
 		}
 		fmt.Fprintf(w, "  %s: %s, such as %s\n", thousands(n.Rows), plain(n.Reason), plain(example))
@@ -493,7 +486,7 @@ func (c *cli) concludeReconciliation(r reconciliationReport, cache string) error
 		fmt.Fprintln(w)
 		writeReconciliation(w, r.Reconciliation)
 		writeFound(w, r, differencesShown)
-		writeNotComparable(w, r.Reconciliation.NotComparable, r.spec)
+		writeNotComparable(w, r.Reconciliation.NotComparable)
 	})
 	if err != nil {
 		return err

@@ -34,7 +34,7 @@ func TestShowDifference_PointsAtTheFirstDifferenceThatCounts(t *testing.T) {
 		"absent":        {shown(t, JSON, id, name), row("1", "a"), heldText(`{"id":1}`), "name", `"a"}`, `}`, `"a"`, ""},
 		"not known":     {shown(t, JSON, id), row("1"), heldText(`{"id":1,"x":2}`), "x", `}`, `2}`, "", "2"},
 		"far away":      {shown(t, JSON, name), row(long + "1"), heldText(`{"name":"` + strings.ReplaceAll(long, "<", `\u003c`) + `2"}`), "name", `1"}`, `2"}`, "", ""},
-		"masked":        {shown(t, JSON, name, card), row("a", secret), heldText(`{"name":"a","card":"x"}`), "card", `"***"}`, `"***"}`, `"***"`, `"***"`},
+		"masked":        {shown(t, JSON, name, card), row("a", cardNumber), heldText(`{"name":"a","card":"x"}`), "card", `"***"}`, `"***"}`, `"***"`, `"***"`},
 		"a hash": {shown(t, Hash, name, id), row("abc", "1"), Actual{Type: TypeHash, Fields: []Field{{Name: "x", Value: []byte("1")}, {Name: "name", Value: []byte("abd")}, {Name: "id", Value: []byte("1")}}}, "name",
 			"c", "d x=1", "abc", "abd"},
 		"a text":     {shown(t, String, name), row("abc"), heldText("abd"), "", "c", "d", "", ""},
@@ -59,7 +59,7 @@ func TestShowDifference_PointsAtTheFirstDifferenceThatCounts(t *testing.T) {
 			t.Errorf("%s: values %q and %q", what, got.ExpectedMember, got.ActualMember)
 		}
 		for _, s := range []string{got.Expected, got.Actual, got.ExpectedMember, got.ActualMember} {
-			if len(s) > 256 || !utf8.ValidString(s) || strings.Contains(s, secret) {
+			if len(s) > 256 || !utf8.ValidString(s) || strings.Contains(s, cardNumber) {
 				t.Errorf("%s: %d bytes: %q", what, len(s), s)
 			}
 		}

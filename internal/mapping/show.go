@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -52,6 +53,12 @@ func (m *Mapping) showActual(actual Actual) string {
 		return m.show(actual.Value, actual.Fields)
 	}
 	return "(" + actual.Type + ")"
+}
+
+// HasSecretKey reports whether a column that identifies the rows or the keys looks secret. Reports then show no example of a row,
+// because its key and its value would both contain the secret.
+func (s Spec) HasSecretKey() bool {
+	return slices.ContainsFunc(slices.Concat(s.PrimaryKey, s.KeyColumns), secret.IsColumn)
 }
 
 // Masks reports whether a part of the values must not be shown.

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-const secret = "4711-secret"
+const cardNumber = "4711-secret"
 
 func shown(t *testing.T, encoding Encoding, columns ...ColumnSpec) *Mapping {
 	t.Helper()
@@ -21,7 +21,7 @@ func shown(t *testing.T, encoding Encoding, columns ...ColumnSpec) *Mapping {
 func TestShow_MaskedColumnIsOnNeitherSide(t *testing.T) {
 	t.Parallel()
 	name, card := ColumnSpec{Name: "name"}, ColumnSpec{Name: "card", As: "pan", Mask: true}
-	row := &Row{Key: []string{"1"}, Values: []Cell{{Bytes: []byte("Zoë")}, {Bytes: []byte(secret)}}}
+	row := &Row{Key: []string{"1"}, Values: []Cell{{Bytes: []byte("Zoë")}, {Bytes: []byte(cardNumber)}}}
 	text := func(value string) Actual { return Actual{Type: TypeString, Value: []byte(value)} }
 	j, h := shown(t, JSON, name, card), shown(t, Hash, name, card)
 	single := shown(t, String, ColumnSpec{Name: "card", Mask: true})
@@ -29,13 +29,13 @@ func TestShow_MaskedColumnIsOnNeitherSide(t *testing.T) {
 		"row as JSON":              {j.ShowRow(row, 500), `{"name":"Zoë","pan":"***"}`},
 		"row as hash":              {h.ShowRow(row, 500), "name=Zoë pan=***"},
 		"row as text":              {single.ShowRow(&Row{Key: []string{"1"}, Values: row.Values[1:]}, 500), "***"},
-		"key as JSON":              {j.ShowActual(text(`{ "name" : 1.50, "pan": "`+secret+`"}`), 500), `{"name":1.50,"pan":"***"}`},
-		"member nobody knows":      {j.ShowActual(text(`{"card":"`+secret+`","name":null}`), 500), `{"card":"***","name":null}`},
-		"object in a masked one":   {j.ShowActual(text(`{"pan":{"name":"`+secret+`"}}`), 500), `{"pan":"***"}`},
-		"the same twice":           {j.ShowActual(text(`{"pan":1,"pan":"`+secret+`"}`), 500), `{"pan":"***","pan":"***"}`},
+		"key as JSON":              {j.ShowActual(text(`{ "name" : 1.50, "pan": "`+cardNumber+`"}`), 500), `{"name":1.50,"pan":"***"}`},
+		"member nobody knows":      {j.ShowActual(text(`{"card":"`+cardNumber+`","name":null}`), 500), `{"card":"***","name":null}`},
+		"object in a masked one":   {j.ShowActual(text(`{"pan":{"name":"`+cardNumber+`"}}`), 500), `{"pan":"***"}`},
+		"the same twice":           {j.ShowActual(text(`{"pan":1,"pan":"`+cardNumber+`"}`), 500), `{"pan":"***","pan":"***"}`},
 		"key of a missing row":     {j.ShowActual(text("null"), 500), "null"},
-		"fields":                   {h.ShowActual(Actual{Type: TypeHash, Fields: []Field{{Name: "pan", Value: []byte(secret)}, {Name: "old", Value: []byte(secret)}, {Name: "name", Value: []byte("x")}}}, 500), "name=x old=*** pan=***"},
-		"text":                     {single.ShowActual(text(secret), 500), "***"},
+		"fields":                   {h.ShowActual(Actual{Type: TypeHash, Fields: []Field{{Name: "pan", Value: []byte(cardNumber)}, {Name: "old", Value: []byte(cardNumber)}, {Name: "name", Value: []byte("x")}}}, 500), "name=x old=*** pan=***"},
+		"text":                     {single.ShowActual(text(cardNumber), 500), "***"},
 		"another type":             {j.ShowActual(Actual{Type: TypeOther}, 500), "(other)"},
 		"nothing":                  {j.ShowActual(Actual{Type: TypeNone}, 500), ""},
 		"nothing masked, anything": {shown(t, JSON, name).ShowActual(text("what{ever"), 500), "what{ever"},
@@ -44,16 +44,16 @@ func TestShow_MaskedColumnIsOnNeitherSide(t *testing.T) {
 			t.Errorf("%s: %q, want %q", what, got.text, got.want)
 		}
 	}
-	for _, value := range []string{secret, `["` + secret + `"]`, `{"name":"` + secret, `{"pan":1}"` + secret + `"`, `{"name":"x"}{"name":"` + secret + `"}`, "\xff" + secret} {
+	for _, value := range []string{cardNumber, `["` + cardNumber + `"]`, `{"name":"` + cardNumber, `{"pan":1}"` + cardNumber + `"`, `{"name":"x"}{"name":"` + cardNumber + `"}`, "\xff" + cardNumber} {
 		if got := j.ShowActual(text(value), 500); !strings.HasPrefix(got, "(") || !strings.Contains(got, "bytes, digest ") || strings.Contains(got, "4711") {
 			t.Errorf("%q is shown as %q", value, got)
 		}
 	}
-	asHash := Actual{Type: TypeHash, Fields: []Field{{Name: "name", Value: []byte(secret)}}}
+	asHash := Actual{Type: TypeHash, Fields: []Field{{Name: "name", Value: []byte(cardNumber)}}}
 	if got := j.ShowActual(asHash, 500); strings.Contains(got, "4711") {
 		t.Errorf("a hash where a text should be: %q", got)
 	}
-	if one, two := j.ShowActual(text("a"+secret), 500), j.ShowActual(text("b"+secret), 500); one == two {
+	if one, two := j.ShowActual(text("a"+cardNumber), 500), j.ShowActual(text("b"+cardNumber), 500); one == two {
 		t.Error("two values look the same")
 	}
 }
