@@ -1,9 +1,10 @@
 // Package bystanders plants data that exists only in Redis among the keys of a cache, and reports what was lost (G12).
 //
-// It knows from the manual which of these keys are protected, and uses none of the product's code.
+// No event excuses the loss of such a key. The package also answers a repair that asks about them, and uses none of the product's code.
 package bystanders
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -21,12 +22,15 @@ const Mark = "70070"
 
 // Template describes the keys among which data is planted.
 type Template struct {
-	Text     string // such as user:{id}
-	Numeric  bool   // all of its columns are numbers
-	Readable bool   // Quiesce compares its values
+	Text    string // such as user:{id}
+	Numeric bool   // all of its columns are numbers
+	Row     string // the value of a cached row, in which # stands for the columns of its key; the default is opaque
 }
 
+const opaqueRow = "\x80\x05\x95\x8c\x11Draft number #.\x94."
+
 var kinds = map[string]string{
+	"draft":   "", // it has the template's Row
 	"counter": "4711",
 	"lock":    "held-by-worker-3",
 	"session": `{"csrf":"4f2a","visitor":7}`,
@@ -40,14 +44,7 @@ type Keys struct {
 	Client *redis.Client
 
 	mu      sync.Mutex
-	planted map[string]key
-}
-
-type key struct {
-	value string
-
-	// Only the lack of missed changes protects it: it expires, has a number as its column, and nobody can read its neighbours.
-	looksCached bool
+	planted map[string]string // the values
 }
 
 // Plant adds a key of each kind with an expiry, and one without.
@@ -55,7 +52,7 @@ func (k *Keys) Plant(ctx context.Context, t Template) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.planted == nil {
-		k.planted = map[string]key{}
+		k.planted = map[string]string{}
 	}
 
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
@@ -65,11 +62,12 @@ func (k *Keys) Plant(ctx context.Context, t Template) error {
 				part = kind + "-" + part
 			}
 			name := column.ReplaceAllLiteralString(t.Text, part)
+			value := strings.ReplaceAll(cmp.Or(kinds[kind], t.Row, opaqueRow), "#", part)
 
-			if err := k.Client.Set(ctx, name, kinds[kind], expiry).Err(); err != nil {
+			if err := k.Client.Set(ctx, name, value, expiry).Err(); err != nil {
 				return err
 			}
-			k.planted[name] = key{value: kinds[kind], looksCached: expiry > 0 && t.Numeric && !t.Readable}
+			k.planted[name] = value
 		}
 	}
 	return nil
@@ -78,14 +76,13 @@ func (k *Keys) Plant(ctx context.Context, t Template) error {
 // Is reports whether a key was planted.
 func Is(name string) bool { return strings.Contains(name, Mark) }
 
-// Lost returns the protected keys that are gone or changed. missedChanges means that the cache may have missed some.
-func (k *Keys) Lost(ctx context.Context, missedChanges bool) (lost []string) {
+// Lost returns the planted keys that are gone or changed.
+func (k *Keys) Lost(ctx context.Context) (lost []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
 	for _, name := range slices.Sorted(maps.Keys(k.planted)) {
-		isProtected := !missedChanges || !k.planted[name].looksCached
-		if isProtected && k.Client.Get(ctx, name).Val() != k.planted[name].value {
+		if k.Client.Get(ctx, name).Val() != k.planted[name] {
 			lost = append(lost, name)
 		}
 	}

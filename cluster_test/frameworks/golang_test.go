@@ -139,7 +139,7 @@ func (a goApplication) testAdoption(t *testing.T) {
 	}
 	s.await("quiesce cache status --check", 0, "in step")
 	wantLoginsKept(t, before, s.dump())
-	planted.check(t, false)
+	planted.check(t)
 
 	planted.truncate(t, a.caches...)
 	if page := fmt.Sprintf(a.pages[0], 20); !s.shows(edit{path: page, shows: notFound}) {

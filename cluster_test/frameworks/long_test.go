@@ -54,7 +54,7 @@ func TestLong_AdoptedCachesOfFrameworksFollowTheirTable(t *testing.T) {
 			total.Frameworks++
 		})
 	}
-	planted.check(t, false)
+	planted.check(t)
 	planted.plant()
 
 	long.Case(t, "no key stays stale, although some do without repeats", func(t *testing.T) {
@@ -64,7 +64,7 @@ func TestLong_AdoptedCachesOfFrameworksFollowTheirTable(t *testing.T) {
 		}
 	})
 	long.Case(t, "sessions, locks and counters are left alone", func(t *testing.T) {
-		planted.check(t, false)
+		planted.check(t)
 		now := w.dump()
 		for key, value := range foreign {
 			if now[key] != value {

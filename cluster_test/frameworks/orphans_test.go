@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/internal/pause"
@@ -78,6 +79,15 @@ func (w *world) answerKeep(cache api.Cache) {
 	w.want(strings.Replace(cache.Next, "approve", "keep", 1), 0)
 }
 
+// answerCarefully protects the planted keys if the question lists one, and approves otherwise.
+func (w *world) answerCarefully(cache api.Cache) {
+	run := func(line string) (string, int) { return w.Try(w.t, line) }
+	question := bystanders.Question{Cache: cache.Name, ID: bystanders.IDIn(cache.Next), Run: run}
+	if _, err := question.Answer(); err != nil { // a newer repair may have replaced this one
+		w.t.Log(err)
+	}
+}
+
 func (w *world) wantGone(keys ...string) {
 	w.t.Helper()
 	if n := w.has(keys...); n > 0 {
@@ -101,8 +111,10 @@ func TestOrphans_DataThatExistsOnlyInRedisOutlivesRepairs(t *testing.T) {
 	// The deletion of user:reader5 must not take the key of the other template with it.
 	w.set("user_reader5", "a lock")
 	w.exec("TRUNCATE shop.users")
-	w.answerKeep(w.awaitQuestion("users", "1 key without a row (user:reader900)"))
-	w.awaitBarrier("users", nil)
+	w.awaitQuestion("users", "keys without a row")
+	w.wantKept("user:reader1", "user:reader900")
+	w.want("quiesce cache add users --keep user:reader900", 0)
+	w.awaitBarrier("users", w.answerCarefully)
 	w.wantGone(keysOf("user:reader%d", 1, rows)...)
 	w.wantKept(append(others, "user:reader900", "user_reader5")...)
 }
@@ -114,7 +126,7 @@ func TestOrphans_StayWhileNoChangeIsMissed(t *testing.T) {
 	w.exec("ALTER TABLE shop.products ADD fax INT")
 	w.fill("product:%d", product)
 	w.set("product:900", product(900))
-	w.want(adoptProducts, 0, "(product:900) will stay now, but will be deleted if the cache ever misses changes")
+	w.want(adoptProducts, 0, "(product:900) will stay unless you approve")
 	w.set("product:901", product(901))
 	w.await("quiesce cache status products --check", 0, "keys without a row (such as product:90")
 	w.want("quiesce reconciliation ls | grep -c products | grep -x 1", 0)
@@ -141,27 +153,32 @@ func TestOrphans_StayWhileNoChangeIsMissed(t *testing.T) {
 	w.wantKept("product:900", "product:901")
 
 	// The open question does not hold up the next repair.
+	w.set("product:902", product(902))
 	w.exec("TRUNCATE shop.products")
-	w.awaitBarrier("products", nil)
-	w.wantGone("product:900", "product:901")
+	w.awaitBarrier("products", func(cache api.Cache) {
+		if strings.Contains(cache.Why, "3 keys without a row") {
+			w.answerCarefully(cache)
+		}
+	})
+	w.wantGone("product:900", "product:901", "product:902")
 }
 
 func TestOrphans_DeclaredOwnershipDecides(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t, 1, false)
-	for _, name := range []string{"shared", "owned", "usual"} {
+	for _, name := range []string{"shared", "owned", "paused"} {
 		w.fill(name+":%d", pickle)
 	}
 	w.redis.Do("MSET", "owned:99", 1, "owned:77", 1)
 	const adopt = "quiesce cache adopt products --target cache "
-	w.want(adopt+"--name shared --key 'shared:{id}' --owns-prefix=false", 0)
+	w.want(adopt+"--name shared --key 'shared:{id}'", 0)
 	w.want(adopt+"--name owned --key 'owned:{id}' --owns-prefix --keep 'owned:77'", 0, "(owned:99) will be deleted by the next repair")
-	w.want(adopt+"--name usual --key 'usual:{id}'", 0)
+	w.want(adopt+"--name paused --key 'paused:{id}' --owns-prefix", 0)
 	w.want(adopt+"--name shared --key 'shared:{id}:page'", 0)
-	w.want("quiesce export >all.yaml && quiesce diff -f all.yaml && grep -c 'owns_prefix: false' all.yaml | grep -x 1", 0)
+	w.want("quiesce export >all.yaml && quiesce diff -f all.yaml", 0)
 
-	w.want("quiesce outbox pause --mapping usual", 0)
+	w.want("quiesce outbox pause --mapping paused", 0)
 	w.exec("TRUNCATE shop.products")
 	w.awaitBarrier("owned", nil)
 	w.wantGone("owned:1", "owned:99")
@@ -171,11 +188,11 @@ func TestOrphans_DeclaredOwnershipDecides(t *testing.T) {
 	w.want("quiesce cache rm owned --keys", 0)
 	w.wantKept("owned:77")
 
-	w.await("quiesce reconciliation ls usual -o json", 0, "deliveries_paused")
-	w.wantKept(keysOf("usual:%d", 1, rows)...)
-	w.want("quiesce outbox resume --mapping usual", 0)
-	w.awaitBarrier("usual", nil)
-	w.wantGone(keysOf("usual:%d", 1, rows)...)
+	w.await("quiesce reconciliation ls paused -o json", 0, "deliveries_paused")
+	w.wantKept(keysOf("paused:%d", 1, rows)...)
+	w.want("quiesce outbox resume --mapping paused", 0)
+	w.awaitBarrier("paused", nil)
+	w.wantGone(keysOf("paused:%d", 1, rows)...)
 
 	w.want(w.awaitQuestion("shared", "50 keys without a row").Next+" --limit 20", 0)
 	question := w.awaitQuestion("shared", "30 keys without a row")
@@ -227,7 +244,7 @@ func TestAdopt_TemplatesThatDifferOnlyInTheirColumnAreBothSeen(t *testing.T) {
 	w.await("quiesce cache status users --check", 0, "has had no key any:users", "!without a row")
 
 	w.exec("TRUNCATE shop.users")
-	w.awaitBarrier("users", nil)
+	w.awaitBarrier("users", w.answerCarefully)
 	w.wantGone("user:reader1", "user:r1@example.test")
 }
 

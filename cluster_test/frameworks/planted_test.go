@@ -8,7 +8,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 )
 
@@ -32,14 +31,14 @@ func (w *world) plantAmongFrameworks() planted {
 
 func (p planted) plant() {
 	for f, keys := range p.byFramework {
-		must(p.t, keys.Plant(p.t.Context(), bystanders.Template{Text: f.template, Numeric: true, Readable: f.readable}))
+		must(p.t, keys.Plant(p.t.Context(), bystanders.Template{Text: f.template, Numeric: true}))
 	}
 }
 
-func (p planted) check(t *testing.T, missedChanges bool) {
+func (p planted) check(t *testing.T) {
 	t.Helper()
 	for f, keys := range p.byFramework {
-		if lost := keys.Lost(t.Context(), missedChanges); len(lost) > 0 {
+		if lost := keys.Lost(t.Context()); len(lost) > 0 {
 			total.ForeignKeysTouched += len(lost)
 			t.Errorf("among the keys of %s, these existed only in Redis, and are gone: %q", f.name, lost)
 		}
@@ -52,17 +51,12 @@ func (p planted) playRepairs(t *testing.T, shops []*shop) {
 		p.want("quiesce cache wait "+s.name, 0)
 		p.await("quiesce cache status --check "+s.name, 0)
 	}
-	p.check(t, false)
+	p.check(t)
 
 	(&round{world: p.world, shops: shops}).warm()
 	p.exec("TRUNCATE shop.products")
 	for _, s := range shops {
-		p.awaitBarrier(s.name, func(cache api.Cache) {
-			if s.readable {
-				t.Errorf("the repair of %s asks, but should tell its rows from other data: %s", s.name, cache.Why)
-			}
-			p.answerKeep(cache)
-		})
+		p.awaitBarrier(s.name, p.answerCarefully)
 
 		keys := keysOf(strings.Replace(s.template, "{id}", "%d", 1), 1, rows)
 		if left := p.byFramework[s.framework].Client.Exists(t.Context(), keys...).Val(); left > 0 {
@@ -70,7 +64,7 @@ func (p planted) playRepairs(t *testing.T, shops []*shop) {
 			t.Errorf("after a true barrier, %s has %d keys of deleted rows, want none", s.name, left)
 		}
 	}
-	p.check(t, true)
+	p.check(t)
 }
 
 // choices matches the fixed alternatives of a template, such as {de|en}.
@@ -116,9 +110,9 @@ func (p *plantedInFile) plant() {
 	}
 }
 
-func (p *plantedInFile) check(t *testing.T, missedChanges bool) {
+func (p *plantedInFile) check(t *testing.T) {
 	t.Helper()
-	if lost := p.keys.Lost(t.Context(), missedChanges); len(lost) > 0 {
+	if lost := p.keys.Lost(t.Context()); len(lost) > 0 {
 		total.ForeignKeysTouched += len(lost)
 		t.Errorf("these keys existed only in Redis, and are gone: %q", lost)
 	}
@@ -134,7 +128,7 @@ func (p *plantedInFile) adoptAgain(t *testing.T) {
 	for _, name := range p.caches {
 		p.awaitBarrier(name, nil)
 	}
-	p.check(t, false)
+	p.check(t)
 	p.plant()
 }
 
@@ -145,15 +139,7 @@ func (p *plantedInFile) truncate(t *testing.T, tables ...string) {
 	}
 
 	for _, name := range p.caches {
-		firstQuestion := ""
-		p.awaitBarrier(name, func(cache api.Cache) {
-			if firstQuestion == "" {
-				firstQuestion = cache.Next
-				p.want("quiesce cache add "+name+" --keep '*"+bystanders.Mark+"*'", 0)
-			} else if cache.Next != firstQuestion {
-				p.want(cache.Next, 0)
-			}
-		})
+		p.awaitBarrier(name, p.answerCarefully)
 	}
-	p.check(t, true)
+	p.check(t)
 }

@@ -98,7 +98,7 @@ func TestAdopt_HealsWithoutAPersonAfterTruncate(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, false)
 	w.fill("product:%d", pickle)
-	w.want("quiesce cache adopt products --target cache --key 'product:{id}'", 0)
+	w.want("quiesce cache adopt products --target cache --key 'product:{id}' --owns-prefix", 0)
 	w.shorten("products")
 	w.await("quiesce cache status products --check", 0)
 	w.fill("product:%d", pickle)

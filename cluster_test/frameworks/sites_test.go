@@ -127,7 +127,7 @@ func TestLong_PagesOfApplicationsFollowTheirTables(t *testing.T) {
 	for _, s := range sites {
 		long.Case(t, s.name+" shows each change", func(t *testing.T) {
 			stale := s.playEdits(2, settleWithin)
-			planted.check(t, false)
+			planted.check(t)
 			total.Applications++
 			if total.StalePages += len(stale); len(stale) > 0 {
 				t.Errorf("these stay stale: %q", stale)

@@ -97,7 +97,7 @@ func TestBarrier_AdoptedCacheLosesTheKeysOfDeletedRowsByItself(t *testing.T) {
 	}
 
 	read("a:b", "lamp", "news/old")
-	b.redis.Do("SET", "posts:by:2:8", pickled, "EX", 3600)
+	b.redis.Do("SET", "posts:by:2:8", b.get("posts:lamp"), "EX", 3600) // a value of the typed cache
 	b.store("posts:lamp:views")
 	b.whileDown(func() {
 		const move = "UPDATE posts SET cat = 5 WHERE id = 2"

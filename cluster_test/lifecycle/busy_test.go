@@ -63,8 +63,7 @@ type busyTable struct {
 	reader              *redisquiesce.Cache
 	declared            declaration
 
-	bystanders   bystanders.Keys
-	declaresKeep bool // its operator protects them in the file, instead of answering each repair
+	declaresKeep bool // its operator protects the planted keys in the file, instead of answering each repair
 
 	writing sync.Mutex // is held from a write until its state is recorded
 	states  [][]busyRow
@@ -117,11 +116,10 @@ func newBusyTable(s *scene, adopted, ownsPrefix bool) *busyTable {
 			"slug VARCHAR(20) NOT NULL UNIQUE, KEY (cat), FOREIGN KEY (owner) REFERENCES @_owners (id) ON DELETE CASCADE)")
 	b.restock(1, busyRows)
 
-	b.bystanders.Client = s.redis.Client
-	b.plant()
+	b.plantAmongTemplates()
 	b.declare(declaration{keys: []string{"id"}, columns: "id, n"})
-	b.plant()
-	b.checkBystanders(false)
+	b.plantAmongTemplates()
+	b.checkPlanted(b.events...)
 	return b
 }
 
@@ -209,7 +207,7 @@ func (b *busyTable) declare(d declaration) {
 		entry = fmt.Sprintf("key: %s, columns: [%s], owns_prefix: %t", templates[0], d.columns, b.ownsPrefix)
 	}
 	if d.keep {
-		entry += ", keep: ['*" + bystanders.Mark + "*']"
+		entry += ", keep: ['" + bystanders.KeepPattern + "']"
 	}
 	covered := slices.Clone(d.keys)
 	if d.parent {

@@ -125,7 +125,7 @@ func playBusyTables(t *testing.T, steps int) {
 			w.cluster.AwaitWhole()
 		}
 		each(func(b *busyTable) { count(b.awaitRecovery()) })
-		each(func(b *busyTable) { b.checkBystanders(true) })
+		each(func(b *busyTable) { b.checkPlanted(b.events...) })
 		add(&randomTotal.BusySteps, len(all))
 		fmt.Printf("%-7s %3d of %d events\n", "busy", done+len(all), steps)
 	}

@@ -11,6 +11,9 @@
 // Some cases also require that Quiesce does no harm: it must not overload MySQL, break a restore, touch the keys of another
 // program, empty a cache at once, or let one job starve another.
 //
+// Drafts, carts and counters that exist only in Redis lie among the keys of some caches, and no event excuses the loss of one. If a repair
+// asks about them, the operator protects them with keep, and approves only the deletion of other keys: see planted.go.
+//
 // Each reason that the status can give has a case that brings it about and runs the printed command: see advice.go.
 //
 // A case that ends in no such way fails the run, as does an error of the application while its server and table exist.

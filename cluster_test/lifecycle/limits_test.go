@@ -14,12 +14,15 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/bystanders"
+	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // limitCase is an ordinary event on the table items, which has the write-through cache "written" and the adopted cache "adopted".
-// Afterwards, the keys of the changed rows must be correct behind a true barrier, no other key may be gone, and no person may be needed.
+// Afterwards, the keys of the changed rows must be correct behind a true barrier, and no other key may be gone. A person may be needed only
+// after a gap, to say that the planted keys are not those of deleted rows.
 type limitCase struct {
 	name   string
 	schema []string
@@ -35,16 +38,13 @@ type limitCase struct {
 	isMigration    bool // it is also played while the only node is stopped, and may invalidate the keys of all rows
 	onlyStopped    bool
 	isCheckedFirst bool // capture is paused until the mapping has the new columns, and the node has started once more
-	losesRows      bool // the log does not name them, so the repair may take the draft for one of their keys
+	losesRows      bool // the log does not name them, so the repair asks about the keys without a row
 	onlyAdopted    bool // Quiesce writes no key for such a row
 	everyDay       bool // the full tier plays it too
 }
 
 const (
 	plainRows = `SELECT id, CONCAT('"v":', v) FROM items`
-
-	// draft fits the first template and expires, but exists only in Redis.
-	draftID = "999999999"
 
 	distance = 20 * time.Millisecond
 )
@@ -145,17 +145,45 @@ func (c limitCase) play(s *scene, how setting) string {
 		s.quiesce("outbox resume --source main", 0)
 	}
 
-	if !s.awaitWithoutPerson() {
-		if !c.isMigration || s.redis.Do("EXISTS", c.draft()) != int64(1) {
-			s.t.Errorf("a person is needed without a migration, or the draft is gone:\n%s", s.printing("why")())
+	// Triggers cannot tell a rebuilt table from a truncated one.
+	hasGap := c.losesRows || (c.isMigration && s.way == api.WayTrigger)
+	wasAsked := hasGap && s.answerAfterGap()
+	isCurrent := s.awaitWithoutPerson()
+	s.checkPlanted()
+	if !isCurrent {
+		if !c.isMigration {
+			s.t.Errorf("a person is needed without a migration:\n%s", s.printing("why")())
 		}
 		return reported
 	}
 	s.t.Logf("the barrier was true after %s; %s", time.Since(began).Round(100*time.Millisecond), s.peakMemory())
 
-	// Triggers cannot tell a rebuilt table from a truncated one.
-	mayLoseDraft := c.losesRows || (c.isMigration && s.way == api.WayTrigger)
-	return c.judge(s, before, c.rowsByKey(s), mayLoseDraft)
+	outcome := c.judge(s, before, c.rowsByKey(s))
+	if wasAsked && outcome == healed {
+		return reported
+	}
+	return outcome
+}
+
+// answerAfterGap answers the questions of the adopted cache, until it is current or waits for a repair by a person. It reports whether
+// there was a question.
+func (s *scene) answerAfterGap() (wasAsked bool) {
+	s.t.Helper()
+	harness.Eventually(s.t, caseMax, "the adopted cache to become current", func() error {
+		if s.try("cache wait adopted --within 2s").Code == 0 {
+			return nil
+		}
+
+		cache := s.statusOf("adopted")
+		if cache.Reason == api.CacheAwaitsApproval {
+			s.answerQuestion(cache)
+			wasAsked = true
+		} else if s.isHeldByRebuild("adopted") {
+			return nil
+		}
+		return fmt.Errorf("the status is %+v", cache)
+	})
+	return wasAsked
 }
 
 func (c limitCase) keyColumns() []string {
@@ -179,8 +207,6 @@ func (c limitCase) rowsByKey(s *scene) map[string]string {
 	return rows
 }
 
-func (c limitCase) draft() string { return "adopted:" + c.keyColumns()[0] + ":" + draftID }
-
 func (c limitCase) addCaches(s *scene, rows map[string]string) {
 	templates := ""
 	for _, column := range c.keyColumns() {
@@ -199,7 +225,7 @@ func (c limitCase) addCaches(s *scene, rows map[string]string) {
 		}
 	}
 	s.quiesce("cache adopt items --name adopted --no-schedule "+templates+" "+c.flags, 0)
-	s.redis.Do("SET", c.draft(), "draft", "EX", 3600)
+	s.plant(bystanders.Template{Text: "adopted:" + c.keyColumns()[0] + ":{column}", Numeric: true, Row: "opaque"})
 
 	if !c.onlyAdopted {
 		s.quiesce(fmt.Sprintf("cache add written --table items --key 'written:%s:{%[1]s}' --columns v --no-schedule %s", c.keyColumns()[0], c.flags), 0)
@@ -248,7 +274,7 @@ func (s *scene) peakMemory() string {
 	return strings.Join(strings.Fields(regexp.MustCompile(`VmHWM.*`).FindString(string(status))), " ")
 }
 
-func (c limitCase) judge(s *scene, before, after map[string]string, mayLoseDraft bool) string {
+func (c limitCase) judge(s *scene, before, after map[string]string) string {
 	all := maps.Clone(before)
 	maps.Copy(all, after)
 	if maps.Equal(before, after) {
@@ -273,9 +299,6 @@ func (c limitCase) judge(s *scene, before, after map[string]string, mayLoseDraft
 		}
 	}
 
-	if !mayLoseDraft && s.redis.Do("EXISTS", c.draft()) != int64(1) {
-		s.t.Errorf("the draft is gone:\n%s", s.printing("reconciliation ls")())
-	}
 	if len(lost) > 0 {
 		s.t.Errorf("%d keys of unchanged rows are gone, such as %.80s", len(lost), lost[0])
 	}

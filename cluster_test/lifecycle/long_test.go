@@ -32,19 +32,23 @@ const casesAtOnce = 5
 
 // total is the last line of the output.
 var total struct {
-	Cases             int `json:"cases"`
-	Healed            int `json:"healed"`
-	Reported          int `json:"reported"`
-	SilentlyWrong     int `json:"silently_wrong"`
-	Failed            int `json:"failed"`
-	ApplicationErrors int `json:"application_errors"`
+	Cases             int   `json:"cases"`
+	Healed            int   `json:"healed"`
+	Reported          int   `json:"reported"`
+	SilentlyWrong     int   `json:"silently_wrong"`
+	LostKeys          int64 `json:"lost_keys"` // that existed only in Redis
+	Questions         int64 `json:"questions"` // about keys without a row, in the caches with planted keys
+	Failed            int   `json:"failed"`
+	ApplicationErrors int   `json:"application_errors"`
 }
 
 func TestMain(m *testing.M) {
 	os.Exit(long.Main(m, func(r long.Results) any {
 		if *steps > 0 {
+			randomTotal.LostKeys, randomTotal.Questions = lostKeys.Load(), answeredQuestions.Load()
 			return randomTotal
 		}
+		total.LostKeys, total.Questions = lostKeys.Load(), answeredQuestions.Load()
 		total.Cases = r.Cases()
 		total.Failed = len(r.Failed) - total.SilentlyWrong
 		return total

@@ -53,7 +53,7 @@ func playRound(all []*subject, r *rand.Rand) int {
 		if r.IntN(12) == 0 {
 			event := pick(r, serverEvents(), nil)
 			s.makeRoom()
-			standingStill(all, func() { event.play(s.scene) })
+			standingStill(all, func() { event.playAmong(all, s) })
 			note(event.name, all...)
 		} else {
 			s, event := pickTableEvent(r, s, all)
@@ -133,6 +133,9 @@ func (s *subject) follow(waits bool, difference func() string) (outcome string) 
 		case strings.HasPrefix(cache.Next, "quiesce cache wait"):
 			waits = true
 		case len(commands) > 0 && commands[len(commands)-1] == cache.Next && time.Since(commanded) < lostData:
+		case s.planted != nil && cache.Reason == api.CacheAwaitsApproval:
+			s.answerQuestion(cache)
+			commands, commanded = append(commands, cache.Next), time.Now()
 		default:
 			if out, code := s.shell(s.t, cache.Next); code != 0 && code != exitDifferent { // the next status shows whether it has helped
 				s.t.Logf("$ %s\n%s", cache.Next, out)

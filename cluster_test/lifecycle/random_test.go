@@ -35,7 +35,8 @@ var randomTotal struct {
 	Healed            int    `json:"healed"`
 	Reported          int    `json:"reported"`
 	SilentlyWrong     int    `json:"silently_wrong"`
-	LostKeys          int    `json:"lost_keys"` // that existed only in Redis
+	LostKeys          int64  `json:"lost_keys"` // that existed only in Redis
+	Questions         int64  `json:"questions"` // about keys without a row, in the caches with planted keys
 	Stuck             int    `json:"stuck"`
 	Failed            int    `json:"failed"` // cases that did not pass, for these or other reasons
 	ApplicationErrors int    `json:"application_errors"`
@@ -117,7 +118,11 @@ func judgeAll(all []*subject, r *rand.Rand) {
 	var judging sync.WaitGroup
 	for _, s := range all {
 		waits := r.IntN(2) == 0
-		judging.Go(func() { s.app.without(func() { count(s.follow(waits, s.wrongKey)) }) })
+		judging.Go(func() {
+			events := s.events
+			s.app.without(func() { count(s.follow(waits, s.wrongKey)) })
+			s.checkPlanted(events...)
+		})
 	}
 	judging.Wait()
 }

@@ -108,6 +108,18 @@ type serverEvent struct {
 	play func(s *scene)
 }
 
+// playAmong plays the event with the scene of one subject. The event itself may destroy what Redis has, so the planted keys of all
+// subjects are checked before it, and planted again after it.
+func (e serverEvent) playAmong(all []*subject, one *subject) {
+	for _, s := range all {
+		s.checkPlanted(s.events...)
+	}
+	e.play(one.scene)
+	for _, s := range all {
+		s.plantAfresh()
+	}
+}
+
 func serverEvents() []serverEvent {
 	return []serverEvent{
 		{"FLUSHALL", func(s *scene) { s.redis.Do("FLUSHALL") }},

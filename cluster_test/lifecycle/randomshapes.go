@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/oracle"
 )
 
@@ -26,6 +27,7 @@ type shape struct {
 	optional   bool // a key may be absent
 	readers    bool // readers fill the cache
 	unreadable bool // Quiesce cannot compare its values, and says so; it gets no damage that only a comparison finds
+	plants     bool // data that exists only in Redis lies among its keys
 }
 
 const (
@@ -60,7 +62,7 @@ func randomShapes(way string) []shape {
 		{name: "ifpresent", columns: columns, mapping: fileOf(fields + "mode: write_through_if_present"), expected: plainKeys,
 			optional: true, readers: true},
 		{name: "invalidated", columns: columns, mapping: fileOf("mode: invalidate"), expected: plainKeys,
-			optional: true, readers: true, unreadable: true},
+			optional: true, readers: true, unreadable: true, plants: true},
 	}
 	if way == api.WayBinlog {
 		all = append(all, shardedShapes()...)
@@ -97,6 +99,15 @@ func (s *subject) setUp() {
 	default:
 		s.quiesce("cache add @ "+s.withPattern(s.flags), 0)
 	}
+	s.plantAfresh()
+}
+
+// plantAfresh plants the keys of the shape in the present Redis, under the same names each time.
+func (s *subject) plantAfresh() {
+	if s.plants {
+		s.planted = nil
+		s.plant(bystanders.Template{Text: "@:{id}", Numeric: true, Row: `{"id":#,"price":10}`})
+	}
 }
 
 func (s *subject) want() map[string]string {
@@ -122,7 +133,7 @@ func (s *subject) wrongKey() string {
 	}
 	for _, d := range s.differences(s.table+":", fields, s.want()) {
 		mayBeAbsent := s.optional || s.unfill != nil
-		if d.Have != "" || !mayBeAbsent {
+		if !bystanders.Is(d.Key) && (d.Have != "" || !mayBeAbsent) {
 			return describe(d)
 		}
 	}

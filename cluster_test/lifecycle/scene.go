@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
@@ -27,6 +28,8 @@ type scene struct {
 	noteColumn string // the present name of the column note, if it was renamed
 	addFlags   string
 	added      bool
+
+	planted *bystanders.Keys // nil if the scene has planted none
 }
 
 func newScene(t harness.T, w *world, table string) *scene {

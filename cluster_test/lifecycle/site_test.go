@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
@@ -66,6 +67,15 @@ func (s *site) open(column keyColumn, cached siteKeys) {
 	s.client = s.newClient()
 	s.awaitCurrent()
 	s.readForGood()
+}
+
+// plantAmongRows stores data that exists only in Redis under keys like those of the rows. The column k must be a text.
+func (s *site) plantAmongRows() {
+	template := "@:{k}"
+	if strings.Contains(s.cached.entry, "{lang}") {
+		template += ":en"
+	}
+	s.plant(bystanders.Template{Text: template, Row: pickled + `{"id":0,"n":1}`})
 }
 
 // index returns the unique index on the columns of the key.

@@ -158,9 +158,13 @@ func (s *site) awaitCurrentWithOperator() {
 			return false
 		}
 
-		s.note("$ %s", command)
-		if out, code := s.shell(s.t, command); code != 0 && code != exitDifferent { // the next barrier shows whether it has helped
-			s.t.Logf("$ %s\n%s", command, out)
+		if s.planted != nil && status.Reason == api.CacheAwaitsApproval {
+			s.note("$ %s", s.answerQuestion(status))
+		} else {
+			s.note("$ %s", command)
+			if out, code := s.shell(s.t, command); code != 0 && code != exitDifferent { // the next barrier shows whether it has helped
+				s.t.Logf("$ %s\n%s", command, out)
+			}
 		}
 		s.helped = true
 		last, lastAt = command, time.Now()

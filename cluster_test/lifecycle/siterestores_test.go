@@ -13,6 +13,7 @@ import (
 // playTruncation empties the table. No later change follows, because it would invalidate a prefix or a whole-table key by chance.
 func playTruncation(s *site, cached siteKeys) {
 	s.open(slugColumn, cached)
+	s.plantAmongRows()
 
 	s.note("TRUNCATE")
 	s.exec("TRUNCATE @")
@@ -67,11 +68,16 @@ func (r siteRestore) play(s *site) {
 	s.awaitCurrent()
 	s.readForGood()
 
+	// A planted key never gets a row, so a question about it would not end by itself.
+	needsPerson := r.lacksRows || s.way == api.WayTrigger
+	if needsPerson {
+		s.plantAmongRows()
+	}
+
 	s.note("%s", r.name)
 	sinceNotice := r.restore(s, dump)
 	add(&randomTotal.Restores, 1)
 
-	needsPerson := r.lacksRows || s.way == api.WayTrigger
 	if !needsPerson {
 		s.awaitCurrent()
 	}

@@ -56,6 +56,7 @@ func (st story) run(t *testing.T, w *world) {
 	s.changeRows()
 	s.awaitCurrent()
 	s.awaitWatermark()
+	s.checkPlanted(s.events...)
 
 	if s.helped {
 		count(reported)

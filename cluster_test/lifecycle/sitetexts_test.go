@@ -18,6 +18,9 @@ func oddTexts() []any {
 // playOddTexts lets users type each odd text. No text may need a person, keep the barrier false, or stop the watermark.
 func playOddTexts(s *site, cached siteKeys) {
 	s.open(typedColumn, cached)
+	if !cached.written { // a write-through cache would ask about them, and this story allows no question
+		s.plantAmongRows()
+	}
 	sinceFirstText := s.stopwatch()
 
 	texts := oddTexts()

@@ -29,7 +29,7 @@ func spotCases() []trial {
 		unseen("a DELETE is kept out of the binary log", api.WayBinlog, func(s *scene) { s.unlogged("DELETE FROM @ WHERE id = 5") }),
 		unseen("a key is changed in Redis", "", func(s *scene) { s.redis.Do("SET", s.table+":5", `{"id":5,"price":0,"note":"first"}`) }),
 		unseen("a key is removed in Redis", "", func(s *scene) { s.redis.Do("DEL", s.table+":5") }),
-		unseen("a key is added in Redis", "", func(s *scene) { s.redis.Do("SET", s.table+":77", `{"id":77}`) }),
+		unseen("a key is added in Redis", "", func(s *scene) { s.redis.Do("SET", s.table+":77", `{"id":77,"price":10,"note":"first"}`) }),
 		{name: "all keys get an expiry in Redis", play: unwantedExpiry},
 		{name: "a wait looks at a cache that has no schedule", alone: true, play: reportedOnly},
 		{name: "a table is truncated whose cache does not own its keys", play: notOwned},

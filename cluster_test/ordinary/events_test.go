@@ -19,6 +19,7 @@ type event struct {
 	repairs  []string // the caches that lose something, or that a person has asked to repair or to backfill
 	migrates []string // the caches whose own tables are altered, and whose barriers are counted apart
 	pauses   string   // the cache that a person has paused
+	asks     string   // the cache whose repair cannot know whether the planted keys have had rows, and asks a person
 	outage   bool     // barriers cannot be true before it has ended
 	ofBlog   bool     // the shop should not notice it
 	once     bool     // each of the repairs may happen only once
@@ -36,7 +37,7 @@ var events = []event{
 	{name: "migration by Laravel", play: (*day).migrateLikeLaravel, migrates: migrated},
 	{name: "migration without nodes", play: (*day).migrateWithoutNodes, outage: true, repairs: []string{"posts", "comments"}, once: true, slow: true},
 	{name: "conversion to utf8mb4", play: (*day).convertToUnicode, repairs: []string{"members", "posts", "comments"}, once: true, slow: true},
-	{name: "pt-online-schema-change", play: (*day).changeSchemaOnline, repairs: []string{"members", "comments"}, once: true, slow: true},
+	{name: "pt-online-schema-change", play: (*day).changeSchemaOnline, repairs: []string{"members", "comments"}, asks: "members", once: true, slow: true},
 	{name: "retention job", play: (*day).dropOldPartition, repairs: []string{"notices"}, once: true, slow: true},
 	{name: "reboot of everything", play: (*day).reboot, outage: true, slow: true},
 	{name: "partitions and table options", play: (*day).maintainTables, migrates: append(migrated, "products")},
@@ -55,7 +56,7 @@ var events = []event{
 	{name: "odd rows", play: (*day).writeOddRows},
 	{name: "blog adds and removes a cache", play: (*day).addAndRemoveCache, ofBlog: true, repairs: []string{"drafts"}},
 	{name: "blog pauses a cache", play: (*day).pauseCache, ofBlog: true, pauses: "posts", quick: true},
-	{name: "blog repairs a cache", play: (*day).repairCache, ofBlog: true, repairs: []string{"tags"}},
+	{name: "blog repairs a cache", play: (*day).repairCache, ofBlog: true, repairs: []string{"tags"}, asks: "tags"},
 }
 
 // migrate runs statements on one table of each kind of cache. In them, @ stands for the table, and $ for a number that rises with each

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
@@ -29,6 +30,8 @@ type harm struct {
 	ended time.Time // zero while it is being played
 
 	staleReads, foreignKeys, locksLost, personSteps, keysDeleted, needlessRepairs int
+
+	questions int // about the planted keys, in the cache that the event lets ask
 
 	migratedBarriers, migratedTrue int // of the caches whose own tables are altered
 
@@ -114,15 +117,16 @@ type day struct {
 	instancesStarted, migrations, boots int
 	release                             int // of the shop
 	frontLoads                          atomic.Int64
-	states                              string // the members that were added to an ENUM
-	lastReconciliation                  uint64 // that was judged
+	states                              string          // the members that were added to an ENUM
+	lastReconciliation                  uint64          // that was judged
+	examined                            map[uint64]bool // the reconciliations whose questions the operator has looked at
 
 	mu   sync.Mutex
 	harm *harm // of the present event
 }
 
 func newDay(w *world) *day {
-	d := &day{world: w, harm: newHarm(event{})}
+	d := &day{world: w, harm: newHarm(event{}), examined: map[uint64]bool{}}
 	d.moveIn()
 	d.shop = d.startInstance("shop")
 	d.startInstance("blog")
@@ -157,7 +161,7 @@ func (d *day) judge(e event) *harm {
 	deleted := slices.DeleteFunc(d.storeColdKeys(), func(key string) bool {
 		return strings.HasPrefix(key, "posts:") && slices.Contains(e.repairs, "posts") // its repair cannot compare them
 	})
-	lost := d.bystanders.Lost(d.Context(), false)
+	lost := d.bystanders.Lost(d.Context())
 	d.plantBystanders()
 
 	d.mu.Lock()
@@ -178,6 +182,8 @@ func (d *day) awaitCalm() {
 	began := time.Now()
 	advised := map[string]bool{}
 	for {
+		d.protectPlantedKeys()
+
 		var status api.Caches
 		elapsed := time.Since(began)
 		d.cluster.Must(harness.Request{Method: http.MethodGet, Path: "/v1/caches"}, &status)
@@ -208,7 +214,50 @@ func (d *day) followAdvice(c api.Cache) {
 		h.personSteps++
 		h.note("%s needed %s: %s", c.Name, c.Next, c.Why)
 	})
-	d.operator.Run(d, harness.Approving(c.Next)) // the next status shows whether it has helped
+
+	// The next status shows whether the step has helped.
+	if c.Reason != api.CacheAwaitsApproval {
+		d.operator.Run(d, harness.Approving(c.Next))
+	} else if _, err := d.question(c.Name, bystanders.IDIn(c.Next)).Answer(); err != nil {
+		d.Log(err)
+	}
+}
+
+func (d *day) question(cache, id string) bystanders.Question {
+	return bystanders.Question{Cache: cache, ID: id, Run: func(line string) (string, int) { return d.operator.Try(d, line) }}
+}
+
+// protectPlantedKeys answers each question that lists a planted key, because such a question would never end by itself. It is harm unless
+// the event lets that cache ask.
+func (d *day) protectPlantedKeys() {
+	for _, p := range d.reconciliations() {
+		if p.State != api.ReconciliationAwaitingApproval || p.Mode != api.ReconciliationInvalidate || d.examined[p.ID] {
+			continue
+		}
+
+		question := d.question(p.Mapping, fmt.Sprint(p.ID))
+		keys, err := question.Keys()
+		isAboutPlanted := slices.ContainsFunc(keys, bystanders.Is)
+		if isAboutPlanted {
+			_, err = question.Answer()
+		}
+		if err != nil { // the question may have ended, and otherwise gets another look
+			d.Log(err)
+			continue
+		}
+
+		d.examined[p.ID] = true
+		d.count(func(h *harm) {
+			switch {
+			case !isAboutPlanted:
+			case h.asks == p.Mapping:
+				h.questions++
+			default:
+				h.personSteps++
+				h.note("%s asked about planted keys: %s", p.Mapping, p.Reason)
+			}
+		})
+	}
 }
 
 // reconciliations returns those that the cluster remembers, oldest first.
@@ -220,11 +269,16 @@ func (w *world) reconciliations() []api.Reconciliation {
 }
 
 func (d *day) countRepairs(e event) {
-	repaired := map[string]bool{}
+	// Declaring keep ends the repair that has asked, and another one takes its place.
+	repairs := map[string]int{}
+	d.count(func(h *harm) { repairs[e.asks] = -h.questions })
+
 	for _, p := range d.reconciliations() {
 		isNew := p.ID > d.lastReconciliation && p.Cause != ""
-		isExpected := slices.Contains(e.repairs, p.Mapping) && !(e.once && repaired[p.Mapping])
-		repaired[p.Mapping] = repaired[p.Mapping] || isNew
+		isExpected := slices.Contains(e.repairs, p.Mapping) && !(e.once && repairs[p.Mapping] > 0)
+		if isNew {
+			repairs[p.Mapping]++
+		}
 		if isNew && !isExpected {
 			d.count(func(h *harm) {
 				h.needlessRepairs++

@@ -28,6 +28,9 @@ var total struct {
 	Seed             uint64  `json:"seed"`
 	Events           int     `json:"events"`
 	Harmful          int     `json:"harmful"`
+	NeededPerson     int     `json:"needed_person"` // events with a question or another step of a person
+	Questions        int     `json:"questions"`     // about planted keys, after a real gap or a manual repair
+	LostKeys         int     `json:"lost_keys"`     // that existed only in Redis
 	Barriers         int     `json:"barriers"`
 	TrueBarriers     int     `json:"true_barriers"`
 	MigratedBarriers int     `json:"migrated_barriers"`
@@ -124,6 +127,11 @@ func rowOf(h, quiet *harm, heapMB float64) string {
 	total.MigratedTrue += h.migratedTrue
 	total.Barriers += h.barriers
 	total.TrueBarriers += h.trueBarriers
+	total.Questions += h.questions
+	total.LostKeys += h.foreignKeys
+	if h.questions+h.personSteps > 0 {
+		total.NeededPerson++
+	}
 
 	var ratios, recovery string
 	if h.ofBlog {
@@ -138,6 +146,9 @@ func rowOf(h, quiet *harm, heapMB float64) string {
 	}
 	row += fmt.Sprintf("%16s%11s%6.0f MB", ratios, recovery, heapMB)
 
+	if h.questions > 0 {
+		row += fmt.Sprintf("  questions: %d", h.questions)
+	}
 	if h.migratedBarriers > 0 {
 		row += fmt.Sprintf("  migrated caches: %d/%d", h.migratedTrue, h.migratedBarriers)
 	}

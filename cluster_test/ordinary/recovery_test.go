@@ -166,7 +166,7 @@ func TestQuestion_ShowsUnusualKeysFirstAndEndsWhenAllAreGone(t *testing.T) {
 	w.exec("TRUNCATE users")
 
 	status := w.awaitReason("users", api.CacheAwaitsApproval)
-	w.operator.Run(t, "quiesce why cache/users").Want(t, 0, "such as user:next_id, user:total", "2 without an expiry, 1301 with one")
+	w.operator.Run(t, "quiesce why cache/users").Want(t, 0, "such as user:next_id, user:total", "2 without an expiry, 1302 with one")
 	w.operator.Run(t, status.Next).Want(t, 0, "orphan user:next_id", "--all", "reconciliation approve")
 	w.operator.Run(t, "quiesce diff -f caches.yaml || true").Want(t, 0, "awaits approval", "!next_id")
 	all := w.operator.Must(t, status.Next+" --all 2>/dev/null")
@@ -254,32 +254,49 @@ func TestAdoptedValues_AreComparedInNewColumnsAndToTheCent(t *testing.T) {
 }
 
 // items:2 is a cached row, and items:900 is a guest's cart or the key of a lost row. The twins differ in what can have happened unseen.
-func TestTwin_OnlyWhatCanHaveRemovedRowsDeletesKeysWithoutARow(t *testing.T) {
+func TestTwin_OnlyWhatCanHaveRemovedRowsAsksAboutKeysWithoutARow(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
 	const index = "ALTER TABLE items ADD INDEX (n)"
 	for name, c := range map[string]struct {
 		play       func(*world)
+		mayAsk     bool // and is then given an approval
 		kept, gone []string
 	}{
-		"clean reboot": {func(w *world) { w.pair.StopMySQL(); w.pair.StartMySQL() }, []string{"items:2", "items:900"}, nil},
-		"crash":        {func(w *world) { w.pair.KillMySQL(); w.pair.StartMySQL() }, nil, []string{"items:2", "items:900"}},
+		"clean reboot": {func(w *world) { w.pair.StopMySQL(); w.pair.StartMySQL() }, false, []string{"items:2"}, nil},
+		"crash":        {func(w *world) { w.pair.KillMySQL(); w.pair.StartMySQL() }, true, nil, []string{"items:2", "items:900"}},
 		"index that hides a restore": {func(w *world) {
 			w.unlogged("CREATE TABLE dump LIKE items", "INSERT INTO dump (id, n) SELECT id, 7 FROM items", "RENAME TABLE items TO former, dump TO items")
 			w.exec(index)
-		}, []string{"items:900"}, []string{"items:2"}},
-		"index and truncate": {func(w *world) { w.exec(index); w.exec("TRUNCATE items"); w.exec(index) }, nil, []string{"items:2", "items:900"}},
+		}, false, nil, []string{"items:2"}},
+		"index and truncate": {func(w *world) { w.exec(index); w.exec("TRUNCATE items"); w.exec(index) }, true, nil, []string{"items:2", "items:900"}},
 		"deletion before the key column moves": {func(w *world) {
 			w.exec("DELETE FROM items WHERE id = 2")
 			w.exec("ALTER TABLE items ADD a INT FIRST, ADD b INT FIRST")
-		}, nil, []string{"items:2"}},
+		}, true, nil, []string{"items:2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := adoptItems(t, 9)
 			w.store("items:2", "items:900")
 			w.withoutNodes(func() { c.play(w) })
+
+			wasAsked := false
+			harness.Eventually(t, time.Minute, "a true barrier", func() error {
+				var status api.Cache
+				w.cluster.Must(harness.Request{Method: http.MethodGet, Path: "/v1/caches/items"}, &status)
+				if c.mayAsk && status.Reason == api.CacheAwaitsApproval {
+					w.expectKept("items:900")
+					w.operator.Must(t, harness.Approving(status.Next))
+					wasAsked = true
+				}
+				return w.client.Barrier(t.Context(), "items")
+			})
+
 			w.awaitCurrent("items")
+			if !wasAsked {
+				w.expectKept("items:900")
+			}
 			w.expectKept(c.kept...)
 			w.expectGone(c.gone...)
 		})

@@ -64,7 +64,7 @@ func TestRepair_NeedsNoPersonForKeysWithATabOrWithoutAccents(t *testing.T) {
 	w.exec("CREATE TABLE people (id INT PRIMARY KEY, name VARCHAR(50) CHARACTER SET utf8mb4 UNIQUE, debt DECIMAL(9,2))")
 	w.exec("INSERT INTO people VALUES (1, 'ann', 1.25), (2, 'bob\t', 1.25), (3, 'Zoë', 1.25)")
 	w.store("person:1", "name:ann")
-	w.declare("people: {adopt: ['person:{id}', 'name:{name}'], owns_prefix: false}")
+	w.declare("people: {adopt: ['person:{id}', 'name:{name}']}")
 
 	keys := []string{"person:2", "name:bob\t", "name:zoe"}
 	w.store(keys...)

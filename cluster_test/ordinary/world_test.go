@@ -246,10 +246,16 @@ func (w *world) storeColdKeys() (missing []string) {
 	return missing
 }
 
-// plantBystanders stores other programs' keys among those of the teams.
+// plantBystanders stores drafts, carts and counters among the keys of the teams' adopted caches.
 func (w *world) plantBystanders() {
 	w.bystanders = &bystanders.Keys{Client: w.redis.Client}
-	for _, template := range []bystanders.Template{{Text: "products:{id}", Numeric: true}, {Text: "posts:{name}"}, {Text: "session:{name}"}} {
+	const row = unreadable + "0"
+	templates := []bystanders.Template{{Text: "member:{name}", Row: row}, {Text: "posts:{name}"}, {Text: "session:{name}"}}
+	for _, name := range []string{"products", "visits", "articles", "accounts", "posts", "tags", "members"} {
+		templates = append(templates, bystanders.Template{Text: name + ":{id}", Numeric: true, Row: row})
+	}
+
+	for _, template := range templates {
 		w.must(w.bystanders.Plant(w.Context(), template))
 	}
 }
