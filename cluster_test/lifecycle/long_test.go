@@ -105,7 +105,7 @@ func TestLong_CacheIsNeverSilentlyWrong(t *testing.T) {
 func allCases() []trial {
 	return slices.Concat(tableCases(), removalCases(), ownerCases(), spotCases(), applicationCases(), dumpCases(), costCases(), serverCases(),
 		cascadeCases(), logCases(), topologyCases(), sharedRedisCases(), sharedMySQLCases(), shardCases(), copyCases(), adviceCases(),
-		incidentCases(), outboxIncidentCases(), limitTrials())
+		incidentCases(), outboxIncidentCases(), limitTrials(), plantedCases())
 }
 
 func TestAdvice_IsFollowedForEveryReason(t *testing.T) {
