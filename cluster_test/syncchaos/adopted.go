@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -17,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos/writer"
@@ -26,6 +28,8 @@ import (
 // Readers fill the adopted cache themselves. The readers with leases share one row, which changes all the time. Each slow reader
 // has a row of its own, which changes once. It stores the old value seconds later, without a lease. Quiesce cannot read the values,
 // so no spot check finds that key: only a repeat or a repair removes it.
+//
+// Drafts, carts and counters that exist only in Redis lie among those keys. After a gap, a repair asks whether it may delete them.
 
 const (
 	adopted       = "adopted" // the table and its cache
@@ -52,6 +56,10 @@ type adoption struct {
 	redis   *redis.Client // without retries, so no SET arrives after its answer
 
 	stopReading, stopChecking func() // each joins its goroutines
+
+	planted   *bystanders.Keys
+	operator  *harness.Caller
+	questions atomic.Int64 // that the operator has answered
 
 	mu      sync.Mutex
 	fills   []lateFill
@@ -99,6 +107,12 @@ func (w *world) startAdoption() *adoption {
 	a.redis = redis.NewClient(&redis.Options{Addr: w.redis.Addr, DisableIdentity: true, Protocol: 2, DialerRetries: 1, MaxRetries: -1})
 	w.t.Cleanup(func() { _ = a.redis.Close() }) // the server ends as well
 
+	a.planted, a.operator = &bystanders.Keys{Client: w.redis.Client}, w.c.Caller()
+	template := bystanders.Template{Text: adoptedPrefix + "{id}", Numeric: true, Row: fmt.Sprintf(opaqueFormat, 0)}
+	if err := a.planted.Plant(w.t.Context(), template); err != nil {
+		w.t.Fatal(err)
+	}
+
 	readers := []func(context.Context){a.keepReadingSlowly}
 	for range leasedReaders {
 		cache, err := redisquiesce.NewCache(a.redis, redisquiesce.CacheLog(slog.New(slog.DiscardHandler)))
@@ -109,7 +123,7 @@ func (w *world) startAdoption() *adoption {
 		readers = append(readers, func(ctx context.Context) { a.keepFetching(ctx, cache) })
 	}
 	a.stopReading = w.background(readers...)
-	a.stopChecking = w.background(a.keepChecking)
+	a.stopChecking = w.background(a.keepChecking, a.keepAnswering)
 	return a
 }
 
@@ -200,6 +214,29 @@ func (a *adoption) readSlowly(ctx context.Context, id int) (lateFill, error) {
 func (a *adoption) keepChecking(ctx context.Context) {
 	for pause.For(ctx, settlePoll) == nil {
 		a.checkSettled(ctx)
+	}
+}
+
+func (a *adoption) keepAnswering(ctx context.Context) {
+	for pause.For(ctx, settlePoll) == nil {
+		a.answerQuestion(ctx)
+	}
+}
+
+// answerQuestion sends the request of quiesce reconciliation keep, if a repair of the cache awaits approval. No row is ever deleted, so
+// each key without a row is a planted one. The answer holds only for this repair, so nothing protects those keys from the next one.
+func (a *adoption) answerQuestion(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, repeatAfter)
+	defer cancel()
+	status, err := a.cluster.CacheStatus(ctx, adopted)
+	if err != nil || status.Reason != api.CacheAwaitsApproval {
+		return
+	}
+
+	path := "/v1/reconciliations/" + bystanders.IDIn(status.Next) + "/approve"
+	response, err := a.operator.Do(ctx, harness.Request{Method: http.MethodPost, Path: path, Body: api.ApproveReconciliation{Keep: true}})
+	if err == nil && response.Into(nil) == nil {
+		a.questions.Add(1)
 	}
 }
 

@@ -31,7 +31,7 @@
 //	    also holds while it is repaired, its table is migrated, or the log has a backlog.
 //	S10 In an adopted cache, no fetch with a lease is old after a barrier that said true. An old value that a slow reader has stored
 //	    within repeat_after_ms is gone when SETTLED AS OF has passed the change. Both have the exception of S8, but in the end no
-//	    such value is left.
+//	    such value is left. No draft, cart or counter among its keys is lost: if a repair asks about them, the run keeps them.
 //	S11 A leader was killed while such values waited for their repeats, and the next leader removed them without a repair.
 //
 // [RunAges] has two processes with typed caches (package aging), and outages of Quiesce that outlast the bound on a value's age:

@@ -36,6 +36,7 @@ func TestRun_IsInvalidWithoutFaultsCommitsOrControls(t *testing.T) {
 		"outlives SETTLED AS OF: 0 of 0":          func(r *run) { r.report.Adopted.Settled.All = 0 },
 		"no late fill is left":                    func(r *run) { r.report.LateFillsLeft = 1 },
 		"made the waiting repeats":                func(r *run) { r.report.Adopted.Inherited = 0 },
+		"exists only in Redis is lost":            func(r *run) { r.report.Adopted.LostKeys = 1 },
 		"1 gaps":                                  func(r *run) { r.report.Gaps = 1 },
 		"1 commits that nobody":                   func(r *run) { r.report.Unannounced = 1 },
 		"did not happen":                          func(r *run) { r.report.Untrue = 1 },

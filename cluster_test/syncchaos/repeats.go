@@ -28,6 +28,9 @@ type Adopted struct {
 	Fetches   Checks `json:"fetches"`   // with leases, after true barriers
 	Settled   Checks `json:"settled"`   // late fills, when SETTLED AS OF had passed their changes
 	Inherited int    `json:"inherited"` // late fills that outlived a leader, and that the next one removed without a repair
+
+	LostKeys  int `json:"lost_keys"` // that existed only in Redis
+	Questions int `json:"questions"` // of repairs about those keys
 }
 
 // Checks counts looks at keys that must not have old values.
@@ -129,6 +132,8 @@ func (r *run) endAdoption() {
 	a := r.adoption
 	r.awaitChecks(a.unchecked())
 	a.stopChecking()
+	r.report.Adopted.Questions = int(a.questions.Load())
+	r.report.Adopted.LostKeys = len(a.planted.Lost(r.t.Context()))
 	r.report.Adopted.Fetches = r.countChecks(a.fetches)
 	r.report.Adopted.Settled = r.countChecks(slices.Collect(maps.Values(a.settled)))
 }

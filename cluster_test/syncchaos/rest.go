@@ -63,7 +63,7 @@ func (r *run) busy() error {
 		return r.world.captured()
 	}
 	var ask *asks
-	if errors.As(err, &ask) {
+	if errors.As(err, &ask) && ask.mapping != adopted { // an approval would delete its planted keys
 		r.report.Approved++
 		r.t.Logf("%v, and is given it", err)
 		r.world.c.Must(harness.Request{Method: http.MethodPost, Path: fmt.Sprintf("/v1/reconciliations/%d/approve", ask.reconciliation), Body: map[string]any{}}, nil)

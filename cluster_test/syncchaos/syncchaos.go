@@ -173,6 +173,7 @@ func (r *run) concludeAdopted() {
 	r.check(a.Fetches.Old == 0 && a.Fetches.All > 0, "no fetch with a lease is old: %d of %d", a.Fetches.Old, a.Fetches.All)
 	r.check(a.Settled.Old == 0 && a.Settled.All > 0, "no late fill outlives SETTLED AS OF: %d of %d", a.Settled.Old, a.Settled.All)
 	r.check(r.report.LateFillsLeft == 0, "no late fill is left in the end: %d", r.report.LateFillsLeft)
+	r.check(a.LostKeys == 0, "no key that exists only in Redis is lost: %d", a.LostKeys)
 	r.check(a.Inherited > 0, "a new leader made the waiting repeats, without a repair: %d", a.Inherited)
 }
 
