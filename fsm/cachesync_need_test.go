@@ -46,8 +46,8 @@ func TestApproval_IsAutomaticOnlyIfEveryCauseIsRoutine(t *testing.T) {
 				t.Fatalf("%s: %s: got %+v, want the command to be accepted", story, step, r)
 			}
 		}
-		if p, _ := s.Reconciliation(id); p.AwaitsPerson() != person || person && (p.Cause == "cascade" || p.Cause == "overflow") {
-			t.Errorf("%s: a person has to approve: %v, for the cause %q", story, p.AwaitsPerson(), p.Cause)
+		if p, _ := s.Reconciliation(id); p.Routine == person || person && (p.Cause == "cascade" || p.Cause == "overflow") {
+			t.Errorf("%s: a person has to approve: %v, for the cause %q", story, !p.Routine, p.Cause)
 		}
 	}
 }

@@ -81,8 +81,8 @@
 // (TestKeys_FindsEveryKeyWithoutARowAndTouchesNoOther, TestKeys_WhatMovesIsNotOrphan). In an adopted cache, package orphan then
 // decides whether it is deleted, stays, or needs an approval (keys_adopted.go). If any other mapping does not own its
 // prefix, such keys are only reported (TestKeys_OfAPrefixThatIsNotOwnedAreOnlyReported). To remove such keys it needs an
-// approval. Then the scan begins again and checks each key once more, and no more are removed than were approved
-// (TestKeys_RemovesAsManyAsWereApproved). If the target restarts or is replaced, the scan begins again
+// approval. Then the scan begins again and checks each key once more, and removes only those that the approval covers (approval.go,
+// TestKeys_RemovesAsManyAsWereApproved, TestKeys_ApprovalCoversOnlyTheListedKeys). If the target restarts or is replaced, the scan begins again
 // (TestKeys_TargetThatIsAnotherOneInMidReconciliation). A key that a scan returns twice is counted once, except after a
 // change of the leader or beyond 2^20 suspects (TestKeys_KeyThatIsGivenTwiceCountsOnce).
 //

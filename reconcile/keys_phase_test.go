@@ -304,6 +304,54 @@ func TestKeys_RemovesAsManyAsWereApproved(t *testing.T) {
 	}
 }
 
+func TestKeys_ApprovalCoversOnlyTheListedKeys(t *testing.T) {
+	t.Parallel()
+	const rows, planted, gone = 500, fsm.SamplesMax + 50, 5
+	for name, changesLeader := range map[string]bool{"the same leader": false, "another leader": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, _ := newKeyWorld(t, rows, nil)
+			listed := w.plantKeys(planted)
+			reconciliation := w.startKeys(fsm.ReconciliationRewrite, 0)
+			resign := w.lead(w.task(nil))
+			defer func() { resign() }()
+			question := func() fsm.Reconciliation {
+				return w.until(reconciliation, "a question", func(p fsm.Reconciliation) bool { return p.State == fsm.ReconciliationAwaitingApproval })
+			}
+			examples := question().Samples
+
+			// The keys that vanish leave room for the counters in the approved number.
+			w.cache.do(append([]string{"DEL"}, listed[planted-gone:]...)...)
+			counters := []string{w.stray(planted), w.stray(planted + 1), w.stray(planted + 2)}
+			for _, key := range counters {
+				w.cache.do("SET", key, "17")
+			}
+			wantLeft := 0
+			if changesLeader {
+				resign()
+				resign = w.lead(w.task(nil))
+				isExample := func(key string) bool {
+					return slices.ContainsFunc(examples, func(d fsm.Difference) bool { return d.Key == key })
+				}
+				wantLeft = len(slices.DeleteFunc(slices.Clone(listed[:planted-gone]), isExample))
+			}
+
+			w.log.Must(t, fsm.ApproveReconciliation{ID: reconciliation})
+			again := question()
+			w.deliverAll()
+			if got := w.exists(counters...); got != len(counters) {
+				t.Errorf("%d of %d counters that came after the question are left", got, len(counters))
+			}
+			if got := w.exists(listed...); got != wantLeft {
+				t.Errorf("%d listed keys are left, want %d", got, wantLeft)
+			}
+			if got, want := again.Keys.Orphan-again.Keys.Removed, uint64(wantLeft+len(counters)); got != want {
+				t.Errorf("the next question is about %d keys, want %d", got, want)
+			}
+		})
+	}
+}
+
 func TestKeys_WhatStandsForNoRowIsNotOrphan(t *testing.T) {
 	t.Parallel()
 	const rows = 60
@@ -444,7 +492,7 @@ func TestKeys_KeyThatIsGivenTwiceCountsOnce(t *testing.T) {
 	t.Parallel()
 	w, _ := newKeyWorld(t, 10, nil)
 	orphans := w.plantKeys(4)
-	p := &reconciliation{config: w.config, log: w.log, limits: &serverLimits{}, progress: &progress{}, memory: &memory{}, logged: w.log.reconciliation(w.startKeys(fsm.ReconciliationDryRun, 0))}
+	p := &reconciliation{config: w.config, log: w.log, limits: &serverLimits{}, progress: &progress{}, memory: &recollection{}, logged: w.log.reconciliation(w.startKeys(fsm.ReconciliationDryRun, 0))}
 	if err := p.prepare(t.Context(), w.task(nil).Parts); err != nil {
 		t.Fatal(err)
 	}

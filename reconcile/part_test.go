@@ -249,7 +249,7 @@ func TestHold_FindsThatItWasApproved(t *testing.T) {
 	log := newTestLog()
 	log.Must(t, fsm.PutMapping{Name: "t", Spec: []byte("{}")})
 	id := log.Must(t, fsm.StartReconciliation{Mapping: "t", ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Cap: 5}}).Reconciliation.ID
-	p := &reconciliation{config: Default(), log: log, logged: log.reconciliation(id), progress: &progress{}, memory: &memory{}, logger: slog.New(slog.DiscardHandler)}
+	p := &reconciliation{config: Default(), log: log, logged: log.reconciliation(id), progress: &progress{}, memory: &recollection{}, logger: slog.New(slog.DiscardHandler)}
 	log.Must(t, fsm.AskForApproval{ID: id, ApprovalFor: fsm.ApproveCap, Reason: "its answer is lost"})
 	log.Must(t, fsm.ApproveReconciliation{ID: id, Limit: 50})
 	if err := p.awaitApproval(t.Context(), fsm.ApproveCap, "again"); !errors.Is(err, errMoved) || log.reconciliation(id).State != fsm.ReconciliationRunning {

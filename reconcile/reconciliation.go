@@ -72,7 +72,7 @@ type reconciliation struct {
 
 	endsDoubt bool // it runs for a need, or its result would end a gap or an earlier finding
 	unproven  bool // a difference has got neither a verdict nor an event, so a dry run shows nothing
-	memory    *memory
+	memory    *recollection
 
 	renewsExpiry bool // see needsExpiry
 	relapses     *compare.Relapses

@@ -91,7 +91,7 @@ type Task struct {
 	standing map[uint64]Progress  // running reconciliations that do not work at present
 
 	relapses map[uint64]*compare.Relapses // by the revision of a mapping
-	memories map[uint64]*memory           // by unfinished reconciliation
+	memories map[uint64]*recollection     // by unfinished reconciliation
 }
 
 // New returns a task. It checks the configuration, and starts nothing.
@@ -110,7 +110,7 @@ func New(config Config, parts Parts) (*Task, error) {
 	}
 	return &Task{config: config, Parts: withLegacyFeatures(parts), shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
 		gauge:    &gauge{config: config, log: parts.Log, isSaturated: parts.IsSaturated, latencies: map[string][]latencyReading{}},
-		relapses: map[uint64]*compare.Relapses{}, memories: map[uint64]*memory{},
+		relapses: map[uint64]*compare.Relapses{}, memories: map[uint64]*recollection{},
 		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
 }
 

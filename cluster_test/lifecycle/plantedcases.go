@@ -171,8 +171,7 @@ func countersBeforeApproval(s *scene) string {
 	answeredQuestions.Add(1)
 	s.eventually("the approved keys to be deleted", func() bool { return s.countKeys(stale...) == 0 })
 
-	s.awaitQuestion()
-	s.answerUntilCurrent()
+	s.await("@") // the newcomers cannot have missed a change, so nobody is asked again
 	s.removeAmongPlanted("")
 	return reported
 }

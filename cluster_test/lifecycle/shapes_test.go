@@ -21,7 +21,7 @@ var shapes = []struct{ table, definition, row, flags, key, value, says string }{
 	{"uuids", "id BINARY(16) PRIMARY KEY, flag BIT(1)", "x'000102030405060708090a0b0c0d0e0f', 1", "", "uuids:000102030405060708090a0b0c0d0e0f", `{"id":"000102030405060708090a0b0c0d0e0f","flag":1,`, ""},
 	{"by_kind", "kind ENUM('a','b'), place INT, id INT NOT NULL UNIQUE, PRIMARY KEY (kind, place)", "'b', 1, 5", "", "by_kind:5", `{"kind":"b","place":1,"id":5,`, ""},
 	{"address", "id INT PRIMARY KEY, location GEOMETRY, zip INT(5) ZEROFILL", "1, POINT(1, 2), 12", "", "address:1", `{"id":1,"zip":12,`, "left out  column location"},
-	{"auth_user", "id INT PRIMARY KEY, password VARCHAR(128)", "1, 'pbkdf2'", "", "auth_user:1", `{"id":1,`, "password"},
+	{"auth_user", "id INT PRIMARY KEY, password VARCHAR(128)", "1, 'pbkdf2'", "", "auth_user:1", `{"id":1,`, "password is left out"},
 	{"users", "id INT PRIMARY KEY, email VARCHAR(100) NOT NULL UNIQUE, password VARCHAR(60)", "1, 'A@b.c', 'x'", "--key 'user:{email}' --exclude password", "user:a@b.c", `{"id":1,"email":"A@b.c",`, ""},
 }
 

@@ -52,7 +52,7 @@ func migratedCacheOf(state *fsm.State, m fsm.Mapping) migratedCache {
 	found := migratedCache{adopted: m.Adopted, inactive: strings.Contains(m.Inactive, "_login:{login}")}
 	waiting, isUnfinished := state.Unfinished(m.Name)
 	if isUnfinished {
-		found.asks = waiting.AwaitsPerson() && waiting.ApprovalFor == fsm.ApproveOrphans
+		found.asks = waiting.State == fsm.ReconciliationAwaitingApproval && waiting.ApprovalFor == fsm.ApproveOrphans
 	}
 	if m.Compared != nil {
 		last, isKept := state.Reconciliation(m.Compared.Reconciliation)

@@ -74,18 +74,18 @@ func TestClassify_FirstMatchingLineApplies(t *testing.T) {
 		"a session with its user":          {"u:{name}", readable, "u:session1", expiring(row), Unrelated},
 		"the row of another id":            {"u:{id}", readable, "u:8", expiring(row), Unrelated},
 		"a cached miss":                    {"u:{name}", "", "u:ann", expiring("*"), Unrelated},
-		"a row":                            {"u:{name}", readable, "u:ann", expiring(row), Likely},
-		"a row with a computed member":     {"u:{name}", readable, "u:ann", expiring(`{"id":7,"name":"ann","url":"/7"}`), Likely},
-		"a row whose columns were dropped": {"u:{id}", onlyID, "u:7", expiring(row), Likely},
+		"a row":                            {"u:{name}", readable, "u:ann", expiring(row), Unknown},
+		"a row with a computed member":     {"u:{name}", readable, "u:ann", expiring(`{"id":7,"name":"ann","url":"/7"}`), Unknown},
+		"a row whose columns were dropped": {"u:{id}", onlyID, "u:7", expiring(row), Unknown},
 		"a cart among such rows":           {"u:{name}", onlyID, "u:cart", expiring(`{"id":7,"items":[1]}`), Unknown},
-		"a row that is not compared":       {"u:{name}", "", "u:ann", expiring(row), Likely},
+		"a row that is not compared":       {"u:{name}", "", "u:ann", expiring(row), Unknown},
 		"a session among such rows":        {"u:{name}", "", "u:session1", expiring(row), Unknown},
 		"a row without an expiry":          {"u:{id}", readable, "u:7", permanent(row), Unknown},
 		"a row under a shared prefix":      {"u:{id}", readable + shares, "u:7", expiring(row), Unknown},
 		"one member of a row":              {"u:{name}", readable, "u:draft", expiring(`{"city":"Oslo"}`), Unknown},
 		"a counter among single columns":   {"u:{name}", oneColumn, "u:next_id", expiring("12"), Unknown},
-		"an unreadable value by number":    {"u:{id}", "", "u:7", expiring(pickle), Likely},
-		"an unreadable value by UUID":      {"u:{uuid}", "", "u:" + uuid, expiring(pickle), Likely},
+		"an unreadable value by number":    {"u:{id}", "", "u:7", expiring(pickle), Unknown},
+		"an unreadable value by UUID":      {"u:{uuid}", "", "u:" + uuid, expiring(pickle), Unknown},
 		"a word in a column of UUIDs":      {"u:{uuid}", "", "u:lock", expiring(pickle), Unknown},
 		"a UUID in a column of names":      {"u:{name}", "", "u:" + uuid, expiring(pickle), Unknown},
 		"a number in a column of names":    {"u:{name}", "", "u:7", expiring(pickle), Unknown},
@@ -98,15 +98,65 @@ func TestClassify_FirstMatchingLineApplies(t *testing.T) {
 	}
 }
 
-func TestFate_OnlyOwnershipOrMissedChangesDeleteAKey(t *testing.T) {
+func TestClassify_CacheThatQuiesceWritesOwnsOnlyItsOwnValues(t *testing.T) {
 	t.Parallel()
-	for class, want := range map[Class][3]Fate{
-		Owned:     {Delete, Delete, Delete},
-		Unrelated: {Ignore, Ignore, Ignore},
-		Likely:    {Report, Delete, Ask},
-		Unknown:   {Report, Ask, Ask},
+	const (
+		objects = `,"mode":"write_through","encoding":"json","columns":[{"name":"id"},{"name":"name"},{"name":"city"}]`
+		hashes  = `,"mode":"write_through","encoding":"hash","columns":[{"name":"id"},{"name":"name"},{"name":"city"}]`
+		texts   = `,"mode":"write_through","encoding":"string","columns":[{"name":"city"}]`
+		owns    = `,"owns_prefix":true`
+		keeps   = `,"keep":["u:*"]`
+		expires = `,"ttl_ms":60000`
+		row     = `{"id":7,"name":"ann","city":null}`
+	)
+	text := func(value string, ttlMillis int64) mapping.Actual {
+		return mapping.Actual{Type: mapping.TypeString, Value: []byte(value), TTLMillis: ttlMillis}
+	}
+	hash := func(names ...string) mapping.Actual {
+		value := mapping.Actual{Type: mapping.TypeHash, TTLMillis: mapping.NoExpiry}
+		for _, name := range names {
+			value.Fields = append(value.Fields, mapping.Field{Name: name, Value: []byte("7")})
+		}
+		return value
+	}
+
+	for name, c := range map[string]struct {
+		settings string
+		value    mapping.Actual
+		want     Class
+	}{
+		"its own value":                      {objects + owns, text(row, mapping.NoExpiry), Owned},
+		"its own value with its expiry":      {objects + owns + expires, text(row, 5000), Owned},
+		"its own value under keep":           {objects + owns + keeps, text(row, mapping.NoExpiry), Owned},
+		"its mark for a missing row":         {objects + owns + `,"negative_ttl_ms":9000`, text("null", 5000), Owned},
+		"such a value under a shared prefix": {objects, text(row, mapping.NoExpiry), Unknown},
+		"a counter":                          {objects + owns, text("17", mapping.NoExpiry), Unknown},
+		"a counter under keep":               {objects + owns + keeps, text("17", mapping.NoExpiry), Unrelated},
+		"a cart":                             {objects + owns, text(`{"id":7,"items":[1]}`, mapping.NoExpiry), Unknown},
+		"a draft with some columns":          {objects + owns, text(`{"id":7,"name":"ann"}`, mapping.NoExpiry), Unknown},
+		"a draft with an expiry":             {objects + owns, text(row, 5000), Unknown},
+		"a draft without the cache's expiry": {objects + owns + expires, text(row, mapping.NoExpiry), Unknown},
+		"its own hash with a NULL":           {hashes + owns, hash("id", "name"), Owned},
+		"its own hash with a further field":  {hashes + owns, hash("id", "name", "views"), Owned},
+		"a cart in a hash":                   {hashes + owns, hash("id", "items"), Unknown},
+		"a text of a declared owner":         {texts + owns, text("17", mapping.NoExpiry), Owned},
+		"a text under keep":                  {texts + owns + keeps, text("17", mapping.NoExpiry), Unrelated},
+		"a text without an owner":            {texts, text("17", mapping.NoExpiry), Unknown},
 	} {
-		if got := [3]Fate{class.Fate(Routine), class.Fate(MissedChanges), class.Fate(ManualRepair)}; got != want {
+		if got := Classify(adopted(t, "u:{id}", c.settings), "u:7", c.value); got != c.want {
+			t.Errorf("%s has the class %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestFate_OnlyOwnershipDeletesAKey(t *testing.T) {
+	t.Parallel()
+	for class, want := range map[Class][2]Fate{
+		Owned:     {Delete, Delete},
+		Unrelated: {Ignore, Ignore},
+		Unknown:   {Report, Ask},
+	} {
+		if got := [2]Fate{class.Fate(Routine), class.Fate(MissedChanges)}; got != want {
 			t.Errorf("the class %s has the fates %v, want %v", class, got, want)
 		}
 	}
@@ -137,7 +187,7 @@ func TestWithoutExamples_LeavesNoKeyInAnySentenceOfAGroup(t *testing.T) {
 		}
 
 		counted := Group{Keys: group.Keys}
-		for with, without := range map[string]string{group.String(): counted.String(), group.Outlook(MissedChanges): counted.Outlook(MissedChanges)} {
+		for with, without := range map[string]string{group.String(): counted.String(), group.Outlook(): counted.Outlook()} {
 			if got := WithoutExamples(with); got != without || !strings.Contains(with, "plum") {
 				t.Errorf("%q: got %q, want %q", with, got, without)
 			}

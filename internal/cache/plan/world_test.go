@@ -13,7 +13,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/cache/health"
-	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -67,8 +66,8 @@ func (w *world) ExamineKeys(context.Context, *mapping.Mapping) ([]adopt.Template
 	return nil, true, nil
 }
 
-func (w *world) FindOrphans(context.Context, fsm.Mapping, *mapping.Mapping) (adopt.Orphans, orphan.Occasion, error) {
-	return adopt.Orphans{}, orphan.Routine, nil
+func (w *world) FindOrphans(context.Context, string, *mapping.Mapping) (adopt.Orphans, error) {
+	return adopt.Orphans{}, nil
 }
 
 func (w *world) Inspect(ctx context.Context, name string, spec []byte) (api.MappingCheck, error) {

@@ -8,17 +8,17 @@ import (
 	"sync/atomic"
 )
 
-// memory is what this leader knows about an unfinished reconciliation beyond its record. It outlasts the wait for an approval.
-type memory struct {
+// recollection is what this leader knows about an unfinished reconciliation beyond its record. It outlasts the wait for an approval.
+type recollection struct {
 	compared comparedRows            // see late.go
 	listing  atomic.Pointer[listing] // of the last question; nil unless this leader has asked it
 }
 
-func (t *Task) memoryOf(id uint64) *memory {
+func (t *Task) memoryOf(id uint64) *recollection {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.memories[id] == nil {
-		t.memories[id] = &memory{}
+		t.memories[id] = &recollection{}
 	}
 	return t.memories[id]
 }
@@ -27,7 +27,7 @@ func (t *Task) memoryOf(id uint64) *memory {
 func (t *Task) forgetEnded(unfinished []uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.memories, func(id uint64, _ *memory) bool { return !slices.Contains(unfinished, id) })
+	maps.DeleteFunc(t.memories, func(id uint64, _ *recollection) bool { return !slices.Contains(unfinished, id) })
 }
 
 // tuplesMax limits a set, at eight bytes for each member.
