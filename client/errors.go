@@ -71,7 +71,7 @@ func (e *Error) Error() string {
 	return text
 }
 
-// Is compares codes only, so that errors.Is(err, ErrLockHeld) works for every detail.
+// Is compares codes only, so that errors.Is(err, ErrNotHolder) works for every detail.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code

@@ -294,7 +294,7 @@ func (k *teller) level(key string, v any) any {
 			v[name] = k.level(name, v[name])
 		}
 	case []any:
-		if key == "reaping" || key == "adoption" { // its former name
+		if key == "reaping" {
 			return "what a leader's tasks did so far" // quiescetest does not run these tasks
 		}
 		for i, inner := range v {

@@ -65,7 +65,7 @@ func TestDocs_ConfigurationHasEverySetting(t *testing.T) {
 		case reflect.Struct:
 			for field := range of.Fields() {
 				name := field.Tag.Get("yaml")
-				if name == "" || name == "-" || name == "passes_max" { // a former name: see upgrade.md
+				if name == "" || name == "-" {
 					continue
 				}
 				if !regexp.MustCompile(`\b` + name + ":").MatchString(text) {

@@ -67,8 +67,6 @@ var house = map[string]room{
 	"internal/secret":  {silent: true, own: []string{"internal/text"}},
 	"internal/feature": {silent: true},
 	"internal/access":  {silent: true},
-	"internal/legacy":  {silent: true, own: []string{"client/api"}},
-	"api":              {own: []string{"client/api", "internal/legacy"}},
 
 	// Layer 1. The interfaces of raft are implemented here: the state machine in replica, the stores in replica/store,
 	// the streams in transport.
@@ -97,7 +95,7 @@ var house = map[string]room{
 	"internal/page":           {own: []string{"internal/cache/removal", "internal/mapping", "client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
 	"internal/cache/compare":  {own: []string{"internal/cache/orphan", "internal/cache/spot", "fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
 	"internal/solo":           {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
-	"httpapi":                 {own: []string{"internal/coalesce", "internal/secret", "internal/cache/orphan", "internal/cache/removal", "client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "internal/legacy", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/cache/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"httpapi":                 {own: []string{"internal/coalesce", "internal/secret", "internal/cache/orphan", "internal/cache/removal", "client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/cache/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
 	"outbox":                  {own: []string{"internal/incident", "internal/cache/shard", "internal/text", "internal/cache/health", "internal/pause", "internal/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
 	"reconcile":               {own: []string{"internal/coalesce", "internal/incident", "internal/cache/observe", "internal/cache/orphan", "internal/cache/shard", "internal/text", "internal/cache/health", "internal/cache/compare", "internal/pause", "internal/leader", "internal/cache/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":         {},
@@ -152,7 +150,7 @@ var house = map[string]room{
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
 	"internal/node/devcluster": {own: []string{"internal/pause", "client", "internal/node/config", "internal/node"}},
 	"cmd/quiesce/guard":        {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":              {own: []string{"internal/coalesce", "internal/secret", "internal/cache/orphan", "internal/cache/removal", "internal/cache/adopt", "internal/cache/survey", "internal/zone", "internal/appfile", "internal/agent", "internal/address", "internal/pause", "internal/cache/plan", "internal/binlog", "internal/legacy", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, semaphores, yamlLib, unix}}, // quiesce reconciliation once
+	"cmd/quiesce":              {own: []string{"internal/coalesce", "internal/secret", "internal/cache/orphan", "internal/cache/removal", "internal/cache/adopt", "internal/cache/survey", "internal/zone", "internal/appfile", "internal/agent", "internal/address", "internal/pause", "internal/cache/plan", "internal/binlog", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, semaphores, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":             {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/harness":     {own: []string{"internal/tempo", "cluster_test/pool", "cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":       {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},

@@ -15,7 +15,7 @@ import (
 // batchable is an operation with any types of body and answer.
 type batchable interface {
 	batchCommand(ctx context.Context, o api.BatchOp) (fsm.Command, error)
-	result(r fsm.Result, former bool) api.BatchResult
+	result(r fsm.Result) api.BatchResult
 }
 
 // batch writes its operations into one log entry with one idempotency key, so an unknown outcome is that of all of
@@ -46,11 +46,10 @@ type opResult struct {
 func (r opResult) index() uint64 { return r.applied.Index }
 
 func (s *Server) batchResult(op string, r opResult) api.BatchResult {
-	present := presentOp(op)
 	if r.refused != nil {
-		return api.BatchResult{Status: r.refused.Status, Index: r.refused.Index, Problem: new(legacyProblem(r.refused.Problem, op != present))}
+		return api.BatchResult{Status: r.refused.Status, Index: r.refused.Index, Problem: new(r.refused.Problem)}
 	}
-	return s.ops[present].result(r.applied, op != present)
+	return s.ops[op].result(r.applied)
 }
 
 // applyBatch plans the operations and proposes them in one entry, with the batch's idempotency key. Operations that are
@@ -82,8 +81,6 @@ func (s *Server) applyOnce(ctx context.Context, key *fsm.Key, batch []api.BatchO
 		command, err := commandOf(ctx, o)
 		if err == nil {
 			if _, p := s.authorize(ctx, command); p != nil {
-				err = p
-			} else if ops[i].Key, p = legacyKey(o, key); p != nil {
 				err = p
 			}
 		}
@@ -123,7 +120,7 @@ func (s *Server) applyOnce(ctx context.Context, key *fsm.Key, batch []api.BatchO
 		if applied[i].Refused() {
 			results[i].applied = s.explained(ops[i].Command, applied[i])
 		}
-		if _, known := s.ops[presentOp(batch[i].Op)]; known && applied[i].Code != fsm.CodeNotApplied {
+		if _, known := s.ops[batch[i].Op]; known && applied[i].Code != fsm.CodeNotApplied {
 			results[i].refused = nil // the first attempt was not refused
 		}
 	}
@@ -131,7 +128,7 @@ func (s *Server) applyOnce(ctx context.Context, key *fsm.Key, batch []api.BatchO
 }
 
 func (s *Server) commandOf(ctx context.Context, o api.BatchOp) (fsm.Command, error) {
-	known, ok := s.ops[presentOp(o.Op)]
+	known, ok := s.ops[o.Op]
 	if !ok {
 		return nil, invalid("op", strconv.Quote(o.Op)+" is no operation of a batch; /openapi.json lists them at BatchOp")
 	}
@@ -174,16 +171,16 @@ func (o operation[B, A]) checkSubject(id string) *refusal {
 	return nil
 }
 
-func (o operation[B, A]) result(r fsm.Result, former bool) api.BatchResult {
+func (o operation[B, A]) result(r fsm.Result) api.BatchResult {
 	if r.Refused() {
 		p := refusedBy(r)
-		return api.BatchResult{Status: p.Status, Index: r.Index, Problem: new(legacyProblem(p.Problem, former))}
+		return api.BatchResult{Status: p.Status, Index: r.Index, Problem: new(p.Problem)}
 	}
 	if o.answer == nil {
 		return api.BatchResult{Status: http.StatusNoContent, Index: r.Index}
 	}
 	body, status := o.answer(r)
-	return api.BatchResult{Status: status, Index: r.Index, Body: raw(o.s.legacyAnswer(body, former))}
+	return api.BatchResult{Status: status, Index: r.Index, Body: raw(body)}
 }
 
 // withBatch sets the fields that an operation needs in batches, and registers it for them.

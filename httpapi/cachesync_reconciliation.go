@@ -188,7 +188,7 @@ func keyOf(id uint64) string { return strconv.FormatUint(id, 10) }
 func (s *Server) listReconciliations(v view, q *reconciliationListing, p *page) api.Reconciliations {
 	out := api.Reconciliations{Reconciliations: []api.Reconciliation{}}
 	under := s.reconciliationsUnder()
-	inOrder(p, v.NewestReconciliations, v.Reconciliations, func(x fsm.Reconciliation) bool {
+	v.NewestReconciliations(p.before(), func(x fsm.Reconciliation) bool {
 		take, further := p.row(keyOf(x.ID), (q.Mapping == "" || q.Mapping == x.Mapping) && among(q.State, x.State))
 		if take {
 			out.Reconciliations = append(out.Reconciliations, sized(p, reconciliationOf(v, x, under)))

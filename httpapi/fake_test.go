@@ -353,7 +353,6 @@ func newEdgeOver(t testing.TB, f *fake) *edge {
 		t.Fatal(err)
 	}
 	s.SetReady(true, "")
-	s.documentedOnly = true
 	t.Cleanup(func() { // the search for a leader outlasts a request that gives up early, and nothing drains this server
 		s.forward.mu.Lock()
 		ended := s.forward.lookout
@@ -418,10 +417,20 @@ func (e *edge) doCtx(ctx context.Context, method, path, body string, header ...s
 	e.Handler().ServeHTTP(w, r)
 	out, _ := io.ReadAll(w.Result().Body)
 	answered := reply{w.Code, w.Result().Header, out}
-	if e.documentedOnly {
-		e.documented(method, r.URL.Path, answered)
-	}
+	e.documented(method, r.URL.Path, answered)
 	return answered
+}
+
+// expect sends a request, and checks that its answer has some texts, and lacks those that begin with !.
+func (e *edge) expect(method, path, body string, wants ...string) reply {
+	e.t.Helper()
+	r := e.do(method, path, body)
+	for _, want := range wants {
+		if text, not := strings.CutPrefix(want, "!"); strings.Contains(string(r.body), text) == not {
+			e.t.Errorf("%s %s: want %s in %s", method, path, want, r.body)
+		}
+	}
+	return r
 }
 
 func (e *edge) session() string {

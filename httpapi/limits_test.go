@@ -205,7 +205,7 @@ func FuzzEdge_NoBodyIsABug(f *testing.F) {
 		`{}`, `[]`, `null`, `{"session":"s","locks":[{"name":"a"}],"wait_ms":0}`, `{"ticket":9007199254740991}`, `{"ticket":1e3}`, `{"locks":null}`,
 		`{"events":[{"mapping":"m","pk":[1]}]}`, `{"events":[{"mapping":"m","pk":[null,{"a":[]}]}]}`, `{"events":[null]}`,
 		`{"ops":[{"op":"locks.acquire","body":{}},{"op":"mappings.put","id":"m","body":null},{"op":"sessions.close","id":"x"}]}`,
-		`{"ops":[{"op":"outbox.events","key":"c/1","acked":2,"body":{"events":[]}}]}`, "{\"session\":\"\xff\",\"locks\":[{\"name\":\"\\ud800\"}]}",
+		`{"ops":[{"op":"outbox.events","if_match":2,"body":{"events":[]}}]}`, "{\"session\":\"\xff\",\"locks\":[{\"name\":\"\\ud800\"}]}",
 	} {
 		for which := range fuzzed {
 			f.Add(which, seed)

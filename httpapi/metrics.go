@@ -59,7 +59,7 @@ func newMetrics(s *Server) (*metrics, error) {
 }
 
 func (m *metrics) handler() http.Handler {
-	return promhttp.HandlerFor(withLegacyMetrics(m.registry), promhttp.HandlerOpts{Registry: m.registry})
+	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{Registry: m.registry})
 }
 
 func (m *metrics) observe(method, route string, status int, took time.Duration) {

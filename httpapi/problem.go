@@ -197,14 +197,13 @@ var humaStatus = map[int]api.Code{
 // transform converts the errors that huma creates into problems. It receives them as values, so huma's package-wide
 // constructor of errors need not be replaced.
 func (s *Server) transform(ctx huma.Context, _ string, v any) (any, error) {
-	former := ctx.Header(headerLegacy) != ""
 	switch e := v.(type) {
 	case *refusal:
-		return legacyProblem(e.Problem, former), nil
+		return e.Problem, nil
 	case *huma.ErrorModel:
 		return s.fromHuma(ctx, e).Problem, nil
 	}
-	return s.legacyAnswer(v, former), nil
+	return v, nil
 }
 
 func (s *Server) fromHuma(ctx huma.Context, e *huma.ErrorModel) *refusal {

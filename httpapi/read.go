@@ -170,9 +170,8 @@ func collection[I, A any, Q interface {
 		r := reading{from: sourcesOf(table, ""), show: func(v view) []string {
 			who := exchangeOf(ctx).who()
 			p := &page{kind: id, limit: l.Limit, after: after, index: v.Revision(), keys: []string{},
-				oldestFirst: exchangeOf(ctx).gin.GetHeader(headerLegacy) != "",
-				next:        func(name string) (string, bool) { return who.rights.Next(levels[id], name) },
-				sees:        func(key string) bool { return v.visible(who, levels[id], table, key) }}
+				next: func(name string) (string, bool) { return who.rights.Next(levels[id], name) },
+				sees: func(key string) bool { return v.visible(who, levels[id], table, key) }}
 			out.Body, out.Index = list(v.seenBy(who), q, p), p.index
 			return p.shown()
 		}}
@@ -205,8 +204,7 @@ type page struct {
 	bytes int                   // approximate size of its rows in the answer
 	more  bool
 
-	next        func(name string) (string, bool) // returns the first name from this one on that the caller may see
-	oldestFirst bool                             // see inOrder
+	next func(name string) (string, bool) // returns the first name from this one on that the caller may see
 }
 
 // pageBytesMax ends a page early if its rows are large. A single row may be larger.

@@ -17,7 +17,6 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/legacy"
 )
 
 // Parsing of a request: its path, headers and body. Endpoints and batches share decode.
@@ -105,14 +104,15 @@ func (x exchange) key() (*fsm.Key, *refusal) {
 			return nil, invalid("header."+api.HeaderIdempotencyAcked, "must be a sequence number")
 		}
 	}
-	return parseKey("header."+api.HeaderIdempotencyKey, key, "header."+api.HeaderIdempotencyAcked, acked, x.fingerprint)
+	return parseKey(key, acked, x.fingerprint)
 }
 
-// parseKey returns nil for an empty key. The fields are named in a refusal.
-func parseKey(keyField, key, ackedField string, acked uint64, fingerprint func() uint64) (*fsm.Key, *refusal) {
+// parseKey returns nil for an empty key.
+func parseKey(key string, acked uint64, fingerprint func() uint64) (*fsm.Key, *refusal) {
+	const keyField, ackedField = "header." + api.HeaderIdempotencyKey, "header." + api.HeaderIdempotencyAcked
 	if key == "" {
 		if acked != 0 {
-			return nil, invalid(ackedField, "requires "+strings.TrimPrefix(keyField, "header."))
+			return nil, invalid(ackedField, "requires "+api.HeaderIdempotencyKey)
 		}
 		return nil, nil
 	}
@@ -177,10 +177,6 @@ func (s *Server) decode(schema *huma.Schema, body []byte, into any) *refusal {
 		return p
 	}
 	defer leave()
-	body, err := legacy.Request(body, into)
-	if err != nil {
-		return invalid("body", err.Error())
-	}
 	var loose any
 	if err := json.Unmarshal(body, &loose); err != nil {
 		return malformed(err.Error())

@@ -89,8 +89,6 @@ type Server struct {
 
 	fenceless sync.Map // its keys are the sources without a usable fence table; see checkFences
 
-	documentedOnly bool // test seam: answers lack the former fields, so that they can be held to the document
-
 	notReady  atomic.Pointer[string] // the reason; nil if ready
 	inFlight  atomic.Int64
 	bodies    *room
@@ -159,7 +157,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext(r.Context()) // a copy, because net/http uses the method of the original
 		r.Method = http.MethodGet
 	}
-	s.engine.ServeHTTP(w, presentRoute(r))
+	s.engine.ServeHTTP(w, r)
 }
 
 // SetReady sets the answer of /readyz. The reason is for people.

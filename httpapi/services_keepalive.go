@@ -55,7 +55,7 @@ func (s *Server) fastKeepalive(c *gin.Context) bool {
 		if a, err := s.leaseOf(k, wantedBy); err != nil {
 			s.fastProblem(c, err)
 		} else {
-			writeFast(c, a.Status, a.Index, raw(s.legacyAnswer(a.Body, false)))
+			writeFast(c, a.Status, a.Index, raw(a.Body))
 		}
 	})
 	return true

@@ -162,7 +162,7 @@ type rolloutListing struct {
 
 func listRollouts(v view, q *rolloutListing, p *page) api.Rollouts {
 	out := api.Rollouts{Rollouts: []api.Rollout{}}
-	inOrder(p, v.NewestRollouts, v.Rollouts, func(x fsm.Rollout) bool {
+	v.NewestRollouts(p.before(), func(x fsm.Rollout) bool {
 		hasService := slices.ContainsFunc(x.Rules.Services, func(name string) bool { return strings.HasPrefix(name, q.ServicePrefix) })
 		take, further := p.row(keyOf(x.ID), hasService && among(q.State, x.State))
 		if take {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tags a release and pushes the tags to origin: the SDK as client/VERSION, then the server as VERSION. go install refuses
 # a module with a replace directive, so the second tag is on a separate commit whose go.mod requires the SDK of the first.
-# The modules that require one of these two are tagged last. scripts/dist.sh builds the files.
+# The gRPC adapter, which requires the SDK, is tagged last. scripts/dist.sh builds the files.
 # usage: scripts/release.sh VERSION         in a clean checkout, such as scripts/release.sh v1.2.0
 #        scripts/release.sh VERSION GO.MOD  only changes that file
 set -euo pipefail
@@ -36,7 +36,6 @@ release_module "$1" go.mod
 GOWORK=off GOPRIVATE=$SERVER,$(go env GOPRIVATE) go mod tidy # no proxy knows the new tag yet
 git commit -am "Release $1"
 publish "$1"
-go -C client/quiescetest mod edit -require="$SERVER@$1" -require="$SDK@$1"
 go -C client/grpcquiesce mod edit -require="$SDK@$1"
-git commit -am "Release the modules that require $1"
-publish "client/quiescetest/$1" "client/grpcquiesce/$1"
+git commit -am "Release the gRPC adapter for $1"
+publish "client/grpcquiesce/$1"

@@ -76,11 +76,6 @@ type BatchOp struct {
 	ID      string          `json:"id,omitempty" maxLength:"256" doc:"Path parameter of the operation's own endpoint"`
 	IfMatch uint64          `json:"if_match,omitempty" maximum:"9007199254740991" doc:"As in If-Match"`
 	Body    json.RawMessage `json:"body,omitempty" doc:"As in the endpoint's body"`
-
-	// Deprecated: Give the whole batch one idempotency key, in its header.
-	Key string `json:"key,omitempty" hidden:"true" doc:"Idempotency key of this operation alone"`
-	// Deprecated: See Key.
-	Acked uint64 `json:"acked,omitempty" hidden:"true" maximum:"9007199254740991" doc:"As in the header, for key"`
 }
 
 // BatchAnswer has one result per operation, in order.

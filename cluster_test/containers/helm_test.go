@@ -19,9 +19,9 @@ type schema struct {
 	Properties, Definitions map[string]schema
 }
 
-// notInValues has the settings that the chart sets itself, or that mean nothing there, and those that are deprecated.
+// notInValues has the settings that the chart sets itself, or that mean nothing there.
 var notInValues = []string{"node_id", "data_dir", "http_addr", "peer_addr", "http_listen", "peer_listen", "expect", "cluster_key",
-	"on_sigterm", "min_voters", "quorum_wait", "shutdown_timeout", "sources", "targets", "passes_max", "founding"}
+	"on_sigterm", "min_voters", "quorum_wait", "shutdown_timeout", "sources", "targets", "founding"}
 
 // The schema refuses unknown keys, so a new setting of the node must be added to it.
 func TestChart_SchemaHasTheSettingsOfTheNode(t *testing.T) {

@@ -36,7 +36,7 @@ const importer = "package main\n\nimport _ %q\n\nfunc main() { println(\"ran\") 
 // useSDK runs one application for each module. Each imports only that one, which must bring the others that it needs.
 func useSDK(t harness.T, s harness.Shell, findSDK string) {
 	sources := map[string]string{"client": locker}
-	for _, name := range []string{"client/grpcquiesce", "client/quiescetest", "quiescetest"} {
+	for _, name := range []string{"client/grpcquiesce", "quiescetest"} {
 		sources[name] = fmt.Sprintf(importer, module+"/"+name)
 	}
 	findSDK = strings.ReplaceAll(findSDK, "$HOME/quiesce", `"$1"`)

@@ -149,7 +149,7 @@ func TestParents_BarrierAndStatusKnowOfManyChildren(t *testing.T) {
 	s.quiesce("outbox pause --mapping @", 0)
 	s.exec("UPDATE users SET name = 'Ava' WHERE id = 1")
 	s.quiesce("cache wait @ --within 2s", 75)
-	if out := s.try("reconciliation run @ -o json").Output; !strings.Contains(out, `"stale": 0`) || !strings.Contains(out, `"hot": 5999`) {
+	if out := s.try("reconciliation run @ -o json").Output; !strings.Contains(out, `"stale": 0`) || !strings.Contains(out, `"in_flight": 5999`) {
 		t.Errorf("the children that are still to come should have no verdict:\n%.2000s", out)
 	}
 	s.quiesce("outbox resume --mapping @", 0)

@@ -24,7 +24,7 @@ func (w *world) metricsAreListed(t harness.T) {
 		w.Write(t, "metrics.txt", string(answer.Body))
 		w.Must(t, "promtool check metrics <metrics.txt")
 		for _, f := range families {
-			if !strings.HasPrefix(f[2], "Deprecated") && listed[f[1]] != f[3] {
+			if listed[f[1]] != f[3] {
 				t.Errorf("%s is a %s, and %s says %q", f[1], f[3], reference, listed[f[1]])
 			}
 		}

@@ -26,7 +26,7 @@ Use this page to look up a metric. [Monitoring](../../docs/monitoring.md) explai
 ## Of a node
 
 Every node reports the same replicated state, so take the maximum over the nodes and not the sum. Nodes also export the usual metrics of Go and of
-the process. A metric that was renamed is still exported under its former name too.
+the process.
 
 | metric | type | labels | meaning |
 |---|---|---|---|

@@ -34,7 +34,8 @@ func TestPrograms_OfTheOldestAndTheNewestReleaseBuild(t *testing.T) {
 	tier.BuildStep(t)
 	tier.Full(t)
 	t.Parallel()
-	buildReleases(t, "51764f6", harness.LastRelease)
+	harness.Build(t, harness.Checkout(t, "51764f6"), "cmd/node")
+	buildReleases(t, harness.LastRelease)
 	harness.Build(t, harness.Checkout(t, harness.LastRelease), staff)
 }
 

@@ -114,7 +114,7 @@ func TestFolder_AdviceMovesAClusterOfTheFirstRelease(t *testing.T) {
 	c := harness.New(t, harness.Options{Open: true})
 	start := func(binary string) {
 		for _, n := range c.Nodes {
-			n.Binary, n.Settings = binary, map[string]string{"on_sigterm": "stop", "election_timeout": "1s", "reconcile": "{passes_max: 3}"}
+			n.Binary, n.Settings = binary, map[string]string{"on_sigterm": "stop", "election_timeout": "1s"}
 			n.Start()
 		}
 		c.AwaitReady()

@@ -118,16 +118,3 @@ func upgradeFrom(t *testing.T, commit string) {
 	o.endsWellBy("instance drain shop/old --wait=left")
 	c.AwaitSameState()
 }
-
-func TestPrograms_OfTheFirstReleaseWorkWithPresentNodes(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	c := harness.Start(t, harness.Options{Open: true})
-	o := startOldClient(t, c, harness.Checkout(t, "51764f6"))
-	o.quiesce("lock run report -- echo ran", "ran")
-	o.quiesce("service set shop --settle 1234ms", "")
-	o.quiesce("services shop -o json", `"settle_ms": 1234`)
-	o.endsWellBy("plan new --service shop --intent shutdown --allow-zero --start --watch")
-	o.quiesce("--addrs "+c.URL(c.Follower())+" plan ls", "succeeded")
-	o.quiesce("audit", "shop")
-}

@@ -17,7 +17,7 @@ import (
 
 func (c *cli) outboxCommand() *cobra.Command {
 	return group("outbox", "Inspect the queue of changes on their way from MySQL to Redis", c.outboxStats(), c.outboxLs(),
-		c.outboxPrepared(), c.outboxShow(), c.outboxPause(), c.outboxResume(), c.outboxDead())
+		c.outboxPrepared(), c.outboxPause(), c.outboxResume(), c.outboxDead())
 }
 
 func (c *cli) outboxStats() *cobra.Command {
@@ -221,17 +221,6 @@ func (c *cli) outboxPrepared() *cobra.Command {
 			}
 			t.write(w)
 		})
-}
-
-// outboxShow shows everything that the cluster knows about one row. Unlike key check, it reads neither MySQL nor Redis.
-func (c *cli) outboxShow() *cobra.Command {
-	return &cobra.Command{
-		Use:    "show MAPPING KEY",
-		Short:  "Show the last deliveries of a row",
-		Hidden: true, // the help lists key timeline, which does the same
-		Args:   takes(cobra.ExactArgs(2)),
-		RunE:   func(cmd *cobra.Command, args []string) error { return c.showTimeline(cmd, args[0], args[1]) },
-	}
 }
 
 func (c *cli) outboxDead() *cobra.Command {

@@ -47,7 +47,7 @@ func TestOutbox_CommandsAreThoseOfTheAPI(t *testing.T) {
 		{"outbox resume --mapping orders", 0, "is resumed"},
 		{"outbox ls --mapping orders", 0, "LAST FAILURE"},
 		{"outbox prepared", 0, "NEXT CHECK"},
-		{"outbox show orders 42", 0, "no deliveries of this row"},
+		{"key timeline orders 42", 0, "no deliveries of this row"},
 		{"outbox dead ls", 0, "DEAD FOR"},
 		{"outbox dead replay --mapping orders --dry-run", 0, "0 dead letters would be replayed"},
 		{"outbox dead replay --mapping orders --key 42 --rate 10", 0, "0 of 0 dead letters replayed"},

@@ -350,7 +350,7 @@ func rawKey(parts []json.RawMessage) string {
 
 // reconciliationReport is the JSON or YAML output for a reconciliation.
 type reconciliationReport struct {
-	Reconciliation api.Reconciliation `json:"reconciliation" legacy:"pass"`
+	Reconciliation api.Reconciliation `json:"reconciliation"`
 	Differences    []api.Difference   `json:"differences"`
 }
 

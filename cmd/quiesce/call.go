@@ -226,7 +226,7 @@ func (c *cli) say(text string) {
 func (c *cli) showLine(answer any, line string) error {
 	switch c.format {
 	case formatJSON:
-		return json.NewEncoder(c.out).Encode(withLegacyFields(answer))
+		return json.NewEncoder(c.out).Encode(answer)
 	case formatYAML:
 		if _, err := fmt.Fprintln(c.out, "---"); err != nil {
 			return err

@@ -62,7 +62,7 @@ type cli struct {
 func (c *cli) run(args []string) int {
 	c.shared = &sharedClient{}
 	defer c.shared.close()
-	root := c.withLegacyCommands(c.root())
+	root := c.root()
 	acceptDays(root)
 	root.SetArgs(args)
 	root.SetOut(c.out)

@@ -33,7 +33,7 @@ func (c *cli) show(answer any, person func(io.Writer)) error {
 		person(c.out)
 		return nil
 	}
-	text, err := document(c.format, withLegacyFields(answer))
+	text, err := document(c.format, answer)
 	if err != nil {
 		return err
 	}

@@ -377,7 +377,6 @@ func (f *rolloutWatched) runCheck(ctx context.Context, c *cli, id, service strin
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = checkKillWait // for processes that left the group and still have the pipe
 	cmd.Env = append(os.Environ(), client.EnvAddrs+"="+strings.Join(c.addrs, ","), envRollout+"="+id, envRolloutService+"="+service)
-	cmd.Env = append(cmd.Env, legacyCheckEnv(id, service)...)
 	end := &tail{max: checkOutputMax}
 	cmd.Stdout, cmd.Stderr = end, end
 	err = cmd.Run()

@@ -48,7 +48,7 @@ type Hook struct {
 	Format Format        // of the body; empty: FormatQuiesce
 }
 
-func (h Hook) wants(k Kind) bool { return len(h.Kinds) == 0 || slices.Contains(h.Kinds, h.nameOf(k)) }
+func (h Hook) wants(k Kind) bool { return len(h.Kinds) == 0 || slices.Contains(h.Kinds, k) }
 
 func (h Hook) lag() time.Duration {
 	if h.Lag == 0 {
@@ -80,7 +80,7 @@ func (h Hook) Validate() error {
 		return fmt.Errorf("%w: the secret has more than %d bytes", ErrConfig, secretBytes)
 	}
 	for _, k := range h.Kinds {
-		if !slices.Contains(Kinds, k) && legacyKinds[k] == "" {
+		if !slices.Contains(Kinds, k) {
 			return fmt.Errorf("%w: kind %q, one of %v", ErrConfig, k, Kinds)
 		}
 	}

@@ -35,7 +35,7 @@ func (h Hook) body(n Notice, valid time.Duration) any {
 	case FormatSlack:
 		return map[string]string{"text": slackEscapes.Replace(fmt.Sprintf("Quiesce %s: %s", n.Cluster, n.Text))}
 	}
-	return h.withLegacyNames(n)
+	return n
 }
 
 // slackEscapes has the characters with which Slack begins links and mentions.

@@ -16,11 +16,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
-// PollsMax is not used any more.
-//
-// Deprecated: Markers say what a server has lost, so no answers are remembered.
-const PollsMax = 120
-
 // ErrConfig means that a Config is invalid.
 var ErrConfig = errors.New("failover: configuration not usable")
 

@@ -211,7 +211,6 @@ type WebhookConfig struct {
 // ReconcileConfig limits the load of reconciliations. The defaults are those of [reconcile.Default].
 type ReconcileConfig struct {
 	ReconciliationsMax int           `yaml:"reconciliations_max"` // reconciliations that run at once
-	PassesMax          int           `yaml:"passes_max"`          // its deprecated name in release 51764f6
 	ThreadsRunningMax  int           `yaml:"threads_running_max"` // in MySQL; above it, reconciliations pause
 	TargetLatencyMax   time.Duration `yaml:"target_latency_max"`  // of a round trip to Redis; above it, reconciliations pause
 	BacklogMax         int           `yaml:"backlog_max"`         // pending events; above it, reconciliations pause
@@ -226,7 +225,7 @@ const spotChecksPerSecondDefault = 500
 
 func (c *Config) Reconciliations() reconcile.Config {
 	r, given := reconcile.Default(), c.Reconcile
-	r.ReconciliationsMax = cmp.Or(given.ReconciliationsMax, given.PassesMax, r.ReconciliationsMax)
+	r.ReconciliationsMax = cmp.Or(given.ReconciliationsMax, r.ReconciliationsMax)
 	r.ThreadsRunningMax = cmp.Or(given.ThreadsRunningMax, r.ThreadsRunningMax)
 	r.TargetLatencyMax = cmp.Or(given.TargetLatencyMax, r.TargetLatencyMax)
 	r.AboveUsualLatency = given.TargetLatencyMax == 0
