@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -37,7 +36,7 @@ func (e *CacheBehindError) Unwrap() error { return ErrCacheBehind }
 // It waits until shortly before the deadline of ctx, and at most for a minute. It does not wait for a cache that cannot become
 // current soon, such as a paused one, nor for a cluster that is away.
 // Every error wraps [ErrCacheBehind]. If the cluster has named a cache, the error is a
-// [*CacheBehindError]. If the cluster is too old to have barriers, the error also wraps [errors.ErrUnsupported].
+// [*CacheBehindError].
 //
 // If the token may use none of the cluster's caches, the barrier covers nothing. That is an error after [Client.ExpectCaches].
 func (c *Client) Barrier(ctx context.Context, caches ...string) error {
@@ -55,10 +54,7 @@ func (c *Client) barrier(ctx context.Context, caches []string) (behind *[]string
 	}
 	result, err := c.barriers.await(ctx, caches)
 
-	var refused *Error
 	switch {
-	case errors.As(err, &refused) && refused.Code == api.CodeNotFound:
-		return nil, fmt.Errorf("%w: the cluster is too old for barriers, so upgrade its nodes: %w", ErrCacheBehind, errors.ErrUnsupported)
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrCacheBehind, err)
 	case !result.Current:

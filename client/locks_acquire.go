@@ -83,7 +83,7 @@ func placeLost(err error, limited bool) bool {
 // obtain requests locks once, and waits for them.
 func (c *Client) obtain(ctx context.Context, lease *lease, want []Want, o lockOptions) (*hold, error) {
 	h := newHold(c, lease)
-	got, err := h.takePlaceUnconfirmed(ctx, want, o)
+	got, err := h.takePlace(ctx, want, o)
 	if err == nil && got.Ticket != 0 {
 		got, err = h.standInQueue(ctx, want[0].Name, got, o)
 	}
@@ -124,12 +124,14 @@ func (h *hold) standInQueue(ctx context.Context, name string, place api.Acquired
 
 // takePlace gets the locks or a ticket, without waiting. If a request waited at the node, its idempotency key would
 // delay the acknowledgement of all later ones, and a caller that lost the answer would not know its ticket.
-func (h *hold) takePlace(ctx context.Context, want []Want, o lockOptions, confirm bool) (api.Acquired, error) {
+func (h *hold) takePlace(ctx context.Context, want []Want, o lockOptions) (api.Acquired, error) {
 	for _, w := range want {
 		if !utf8.ValidString(w.Name) { // the encoding would replace invalid bytes, and make two names equal
 			return api.Acquired{}, fmt.Errorf("%w: a name must be UTF-8", ErrLockOptions)
 		}
 	}
+
+	confirm := o.hold > 0 || o.delay > 0 // see locks_confirm.go
 	ask, err := newOp(api.OpAcquire, &api.AcquireLocks{Session: h.lease.session, Owner: o.owner, Locks: want, WaitMs: millis(o.wait),
 		Reentrant: o.reentrant, LockDelayMs: millis(o.delay), HoldAtLeastMs: millis(o.hold), Confirm: confirm, Value: o.value})
 	if err != nil {

@@ -84,7 +84,7 @@ func (h *hold) takeAway() {
 	l.lapsed = append(l.lapsed, h)
 }
 
-// keepOnly ends the holds with a grant that is missing in a keepalive's answer. Nodes of earlier releases send no list.
+// keepOnly ends the holds with a grant that is missing in a keepalive's answer. A very large answer has no list.
 // The other names of such a hold are released with the next keepalive, which gives the work time to stop.
 func (l *lease) keepOnly(held *api.Held) {
 	if held == nil {

@@ -187,18 +187,9 @@ func (s *sweep) run() {
 	s.lease.endSweep(err != nil || waits+grants > 0)
 }
 
-// list returns the locks that have strays, each with only those. Nodes of earlier releases refuse the filter, and are asked
-// for all locks.
+// list returns the locks that have strays, each with only those.
 func (s *sweep) list(ctx context.Context) ([]api.Lock, error) {
-	locks, err := s.listBy(ctx, url.Values{"session": {s.lease.session}})
-	if unknownFields(err) {
-		return s.listBy(ctx, url.Values{})
-	}
-	return locks, err
-}
-
-func (s *sweep) listBy(ctx context.Context, query url.Values) ([]api.Lock, error) {
-	query.Set("limit", sweepPage)
+	query := url.Values{"session": {s.lease.session}, "limit": {sweepPage}}
 	var own []api.Lock
 	for {
 		var page api.Locks

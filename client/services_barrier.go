@@ -3,7 +3,6 @@ package client
 import (
 	"bufio"
 	"context"
-	"errors"
 	"net"
 	"net/http"
 	"slices"
@@ -20,8 +19,6 @@ const (
 	tellPart = 2 // wait / tellPart
 	// tellWaitMin is the time that a request without any time left still gets to tell of its failed barrier.
 	tellWaitMin = 25 * time.Millisecond
-	// tooOldFor is how long no barrier is sent after the cluster was too old for one.
-	tooOldFor = 10 * time.Second
 )
 
 // BarrierWait sets how long [App.ReadYourWrites] holds back an answer at most: 500 ms by default.
@@ -54,7 +51,7 @@ func (a *App) Barrier(ctx context.Context, caches ...string) error {
 //	app.Run(&http.Server{Handler: app.Handler(app.ReadYourWrites(mux))})
 //
 // It never fails a request. It waits for at most [BarrierWait] and half of the time until the request's deadline, and not at
-// all while the cluster is away or too old. The metric barriers_total counts the results. Within the same time, it tells the
+// all while the cluster is away. The metric barriers_total counts the results. Within the same time, it tells the
 // strict caches in each attached Redis of a barrier that has failed or was skipped.
 func (a *App) ReadYourWrites(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -96,7 +93,6 @@ func (a *App) BarrierForCall(call context.Context) (await func(context.Context))
 type barriers struct {
 	current, behind, skipped atomic.Uint64
 	waited                   atomic.Int64 // a time.Duration
-	tooOld                   atomic.Pointer[time.Time]
 	logged                   sparse
 	onFailure                []func(context.Context) // guarded by App.mu
 }
@@ -185,19 +181,13 @@ func (a *App) awaitWrites(request context.Context) {
 	}
 	<-told
 
-	if errors.Is(err, errors.ErrUnsupported) {
-		b.tooOld.Store(&began)
-	}
 	if n := b.logged.next(unheardEvery); n > 0 {
 		a.log.Warn("a request was answered before Redis was known to have its changes; see quiesce cache status", "times", n, "error", err)
 	}
 }
 
-// barrierIsFutile reports whether the cluster is known to be away or too old. The instance's keepalives notice its return.
+// barrierIsFutile reports whether the cluster is known to be away. The instance's keepalives notice its return.
 func (a *App) barrierIsFutile() bool {
-	if tooOld := a.barriers.tooOld.Load(); tooOld != nil && time.Since(*tooOld) < tooOldFor {
-		return true
-	}
 	if a.member.currentLease() == nil && a.client.outage.failure() != nil { // the instance has started without a cluster
 		return true
 	}

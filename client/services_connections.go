@@ -1,11 +1,8 @@
 package client
 
 import (
-	"errors"
 	"slices"
-	"strings"
 	"sync"
-	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -13,24 +10,8 @@ import (
 // connections collects the ids of the instance's connections to MySQL. With them the cluster can tell which open
 // transactions belong to the instance.
 type connections struct {
-	mu         sync.Mutex
-	readers    []func() []api.SourceConnections
-	plainUntil time.Time // reports have no issuers before this time
-}
-
-// plainFor is how long reports leave out the issuers after an older node has refused them.
-const plainFor = time.Minute
-
-// refused reports whether a keepalive failed because the node knows no issuers. The next reports then have none.
-func (c *connections) refused(err error) bool {
-	var refusal *Error
-	if !errors.As(err, &refusal) || !slices.ContainsFunc(refusal.Faults, func(f api.Fault) bool { return strings.HasSuffix(f.Field, ".issuer") }) {
-		return false
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.plainUntil = time.Now().Add(plainFor)
-	return true
+	mu      sync.Mutex
+	readers []func() []api.SourceConnections
 }
 
 // addConnections adds the connections that read returns to each keepalive. read must not block. It must also return
@@ -46,14 +27,11 @@ func (c *connections) add(read func() []api.SourceConnections) {
 // read returns each source once per issuer, in order, with at most as many ids as a keepalive may have.
 func (c *connections) read() []api.SourceConnections {
 	c.mu.Lock()
-	readers, plain := slices.Clone(c.readers), time.Now().Before(c.plainUntil)
+	readers := slices.Clone(c.readers)
 	c.mu.Unlock()
 	var all []api.SourceConnections
 	for _, read := range readers {
 		for _, of := range read() {
-			if plain {
-				of.Issuer = ""
-			}
 			i := slices.IndexFunc(all, func(s api.SourceConnections) bool { return s.Source == of.Source && s.Issuer == of.Issuer })
 			if i < 0 && len(all) < api.SourcesShownMax {
 				i, all = len(all), append(all, api.SourceConnections{Source: of.Source, IDs: []uint64{}, Issuer: of.Issuer})

@@ -5,10 +5,6 @@ import (
 	"database/sql/driver"
 	"slices"
 	"testing"
-	"testing/synctest"
-	"time"
-
-	"github.com/quiescehq/quiesce/client/api"
 )
 
 // answering is a connection with one value for each query.
@@ -49,23 +45,4 @@ func TestDB_ReportsOnlyIDsOfTheServersPresentStart(t *testing.T) {
 			t.Errorf("%s: got %+v, want issuer %v and IDs %v", name, got, c.issuer, c.ids)
 		}
 	}
-}
-
-func TestConnections_LeaveOutTheIssuerWhileNodesRefuseIt(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		a := &App{}
-		a.addConnections(func() []api.SourceConnections { return []api.SourceConnections{{Source: "main", Issuer: "db/1"}} })
-		c := &a.connections
-		if c.refused(&Error{Code: api.CodeInvalid}) || c.read()[0].Issuer == "" {
-			t.Error("left out after another refusal")
-		}
-		if !c.refused(&Error{Code: api.CodeInvalid, Faults: []api.Fault{{Field: "body.connections[0].issuer"}}}) || c.read()[0].Issuer != "" {
-			t.Error("sent again at once")
-		}
-		time.Sleep(plainFor)
-		if c.read()[0].Issuer == "" {
-			t.Error("never sent again")
-		}
-	})
 }

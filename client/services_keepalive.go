@@ -156,9 +156,6 @@ func (m *member) keepalive(ctx context.Context) (next time.Duration, err error) 
 	rep, err := m.app.client.do(ctx, ask)
 	if err != nil {
 		p.failed = true
-		if m.app.connections.refused(err) {
-			return 0, nil
-		}
 		if errors.Is(context.Cause(ctx), errNudged) {
 			p.failed = false
 			return 0, nil

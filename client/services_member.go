@@ -28,11 +28,9 @@ type member struct {
 	wanted  time.Time     // when it was last logged that another process wants the name
 	unheard time.Time     // when it was last logged that Quiesce cannot be reached; zero while it can
 
-	olderNodes       bool      // used like keys: the present registration leaves out the fields that the cluster has refused
-	nodesLackRelease bool      // likewise for the release alone
-	mustAskFate      bool      // used by run: the incarnation has ended, and it is not known why
-	toldFailing      string    // used by run: the result of the ready check that the cluster has
-	healthRefused    sync.Once // for the warning
+	mustAskFate   bool      // used by run: the incarnation has ended, and it is not known why
+	toldFailing   string    // used by run: the result of the ready check that the cluster has
+	healthRefused sync.Once // for the warning
 
 	mu          sync.Mutex
 	service     string
@@ -97,43 +95,8 @@ func (m *member) register(ctx context.Context) error {
 	o := m.app.options
 	body := api.RegisterInstance{
 		Service: m.service, Name: o.name, LeaseTTLMs: millis(o.leaseTTL), GraceMs: millis(o.grace), Phases: m.app.budget.times(),
-		Platform: o.platform, Address: o.address, Labels: o.labels, Continues: m.id, NoUndoFrom: string(o.noUndoFrom)}
-	if o.release != "" && !m.nodesLackRelease && !m.olderNodes {
-		withRelease := body
-		withRelease.Release = o.release
-		if err := m.registerAs(ctx, withRelease); !unknownFields(err) {
-			return err
-		}
-		m.nodesLackRelease = true
-	}
+		Platform: o.platform, Address: o.address, Labels: o.labels, Continues: m.id, NoUndoFrom: string(o.noUndoFrom), Release: o.release}
 
-	err := m.registerWithoutRelease(ctx, body)
-	m.nodesLackRelease = m.nodesLackRelease && unanswered(err) // the next attempt has the same key, and must have the same body
-	return err
-}
-
-// registerWithoutRelease registers with nodes that may refuse further fields, because they are older still.
-func (m *member) registerWithoutRelease(ctx context.Context, body api.RegisterInstance) error {
-	if !m.olderNodes && (body.Continues != "" || body.NoUndoFrom != "") {
-		if err := m.registerAs(ctx, body); !unknownFields(err) {
-			return err
-		}
-		m.olderNodes = true
-	}
-	body.Continues, body.NoUndoFrom = "", ""
-	err := m.registerAs(ctx, body)
-	m.olderNodes = m.olderNodes && unanswered(err) // the next attempt has the same key, and must have the same body
-	return err
-}
-
-// unknownFields reports whether an error may be an older node's refusal of a field.
-func unknownFields(err error) bool {
-	var refused *Error
-	return errors.As(err, &refused) && (refused.Code == api.CodeInvalid || refused.Code == api.CodeMalformed)
-}
-
-func (m *member) registerAs(ctx context.Context, body api.RegisterInstance) error {
-	o := m.app.options
 	var got api.Registered
 	ask := instanceCall("/v1/instances", body, &got)
 	ask.keyed, ask.fixedKey = false, fmt.Sprintf("%s.join-%d", m.app.client.id, m.keys)
@@ -253,10 +216,6 @@ func (m *member) askDrain(ctx context.Context, body api.DrainInstance) (api.Inst
 		body.Incarnation = incarnation
 		return body
 	})
-	if body.Crash != "" && unknownFields(err) {
-		body.Crash = ""
-		return m.askDrain(ctx, body)
-	}
 	if err != nil {
 		return status, err
 	}
@@ -275,10 +234,6 @@ func (m *member) report(ctx context.Context, body api.ReportPhase) error {
 		body.Incarnation, body.Seq = incarnation, m.seq
 		return body
 	})
-	if body.CutOff != nil && unknownFields(err) {
-		body.CutOff = nil
-		return m.report(ctx, body)
-	}
 	return err
 }
 
@@ -329,13 +284,10 @@ func (m *member) leave(ctx context.Context, how api.Incarnation) error {
 	return nil
 }
 
-// reportEnd sends the command drained or left. Older nodes get it without the crash and the intent.
+// reportEnd sends the command drained or left.
 func (m *member) reportEnd(ctx context.Context, command string, how api.Incarnation) error {
 	path, incarnation := m.address(command)
 	_, err := m.app.client.do(ctx, instanceCall(path, api.Incarnation{Incarnation: incarnation, Crash: how.Crash, Intent: how.Intent}, nil))
-	if how != (api.Incarnation{}) && unknownFields(err) {
-		return m.reportEnd(ctx, command, api.Incarnation{})
-	}
 	return err
 }
 

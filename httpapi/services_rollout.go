@@ -224,20 +224,13 @@ func stepOf(v view, x fsm.Rollout, i int, step fsm.RolloutStep, whole bool, sums
 		v.Members(step.Service, func(fsm.Instance) bool { sums.Total++; return true })
 	}
 	sums.Total += len(step.Targets)
-	for n, t := range step.Targets {
+	for _, t := range step.Targets {
 		// An instance that needs no replacement is no work, and a crash loop leaves many of those.
 		switch {
 		case t.State == fsm.TargetDone:
 			sums.Done++
 		case t.State == fsm.TargetSkipped && x.Counts:
 			sums.Total--
-		}
-
-		// Older command lines recognize the pause after the canary by all other targets being pending or skipped. An instance
-		// that has ended or failed meanwhile must not hide that pause.
-		isBehindCanary := x.PausedAfterCanary() && i == x.Step && n >= step.Canary
-		if (x.Counts || x.JudgesNew) && isBehindCanary && t.State != fsm.TargetPending {
-			t.State = fsm.TargetSkipped
 		}
 		if whole {
 			out.Targets = append(out.Targets, api.RolloutTarget{ID: t.ID, Name: t.Name, State: string(t.State), Successor: t.Successor, Why: t.Why})

@@ -57,7 +57,7 @@ type freshness struct {
 	why       string   // what to log if asOfMs is too old
 	denial    string   // why, if Redis has denied the read of the watermarks
 	isMissing bool     // one of the templates has no watermark
-	unbounded bool     // the cluster is too old for watermarks
+	unbounded bool     // the cluster publishes no watermarks
 }
 
 // cover is one template of an adopted cache.

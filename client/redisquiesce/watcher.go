@@ -12,7 +12,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/internal/keytemplate"
 )
@@ -199,9 +198,7 @@ func (w *watcher) askOnce(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, askAgainAfter)
 	defer cancel()
 	var source api.WatermarkSource
-	err := w.cache.app.Client().Call(ctx, http.MethodGet, "/v1/watermarks", nil, &source)
-	var refused *client.Error
-	if tooOld := errors.As(err, &refused) && refused.Code == api.CodeNotFound; err != nil && !tooOld {
+	if err := w.cache.app.Client().Call(ctx, http.MethodGet, "/v1/watermarks", nil, &source); err != nil {
 		return
 	}
 	w.mu.Lock()

@@ -197,7 +197,7 @@ func TestRepeat_OutlastsOtherTemplates(t *testing.T) {
 func TestRepeat_OutlastsTheUpgradeAndTheWayBack(t *testing.T) {
 	tier.Extra(t)
 	t.Parallel()
-	released := harness.Build(t, harness.Checkout(t, "7249c6a6"), "cmd/node")
+	released := harness.Build(t, harness.Checkout(t, harness.LastRelease), "cmd/node")
 	b := newBlog(t, api.WayBinlog, func(o *harness.Options) { o.Binary = released })
 	b.declare("adopt: ['posts:{id}']")
 	endSlowReader := b.hold("START TRANSACTION WITH CONSISTENT SNAPSHOT")

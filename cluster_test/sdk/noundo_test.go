@@ -30,10 +30,10 @@ func TestUndo_IsRefusedFromThePhaseThatTheInstanceHasChosen(t *testing.T) {
 	})
 }
 
-// olderNode makes the cluster refuse no_undo_from as an unknown field.
-type olderNode struct{ http.RoundTripper }
+// lateNoUndo tells the cluster a later point of no return than the instance has, so that the cluster accepts an undo that comes too late.
+type lateNoUndo struct{ http.RoundTripper }
 
-func (o olderNode) RoundTrip(r *http.Request) (*http.Response, error) {
+func (o lateNoUndo) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body == nil {
 		return o.RoundTripper.RoundTrip(r)
 	}
@@ -42,14 +42,14 @@ func (o olderNode) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	r = r.Clone(r.Context())
-	r.Body = io.NopCloser(bytes.NewReader(bytes.ReplaceAll(body, []byte("no_undo_from"), []byte("xx_xxxx_xxxx"))))
+	r.Body = io.NopCloser(bytes.NewReader(bytes.ReplaceAll(body, []byte(`"no_undo_from":"reject"`), []byte(`"no_undo_from": "locks"`))))
 	return o.RoundTripper.RoundTrip(r)
 }
 
-func TestUndo_ByAnOlderClusterIsFollowedByTheDrainAgain(t *testing.T) {
+func TestUndo_ThatComesTooLateIsFollowedByTheDrainAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		cluster := start(t)
-		app, id, code := serve(t, cluster, client.NoUndoFrom(client.PhaseReject), over(olderNode{cluster.HTTPClient().Transport}))
+		app, id, code := serve(t, cluster, client.NoUndoFrom(client.PhaseReject), over(lateNoUndo{cluster.HTTPClient().Transport}))
 		began, release, err := holds(app, client.PhaseReject)
 		must(t, err)
 		must(t, cluster.Drain(id))

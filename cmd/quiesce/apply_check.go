@@ -28,27 +28,18 @@ func (p *filePlan) checkRoom() {
 			added[c.Kind]++
 		}
 	}
-	cachesLeft := fsm.MappingsMax - len(p.mappings) // older nodes do not say it
-	servicesLeft := fsm.ServicesMax - len(p.services)
-	if caller := p.cluster.Caller; caller != nil {
-		cachesLeft = caller.CachesLeft
-		servicesLeft = caller.ServicesLeft
-	}
 	check := func(kind string, left, limit int) {
 		if added[kind] > left {
 			p.faults = append(p.faults, usage("there is room for %d more %ss, and the plan adds %d: a cluster holds %d, "+
 				"and the share of one access token is half of that; declare fewer, or remove some first", left, kind, added[kind], limit))
 		}
 	}
-	check(kindCache, cachesLeft, fsm.MappingsMax)
-	check(kindService, servicesLeft, fsm.ServicesMax)
+	check(kindCache, p.cluster.Caller.CachesLeft, fsm.MappingsMax)
+	check(kindService, p.cluster.Caller.ServicesLeft, fsm.ServicesMax)
 }
 
 // checkRights refuses a plan of which the token could make only a part, because planning needs only the right to read.
 func (p *filePlan) checkRights(context.Context) error {
-	if p.cluster.Caller == nil {
-		return nil // older nodes plan a cache only for a token that may change it
-	}
 	rights, _ := access.ParseAll(p.cluster.Caller.Rights) // rights from a newer version are ignored
 	var missing []string
 	for _, c := range p.changes {

@@ -122,6 +122,9 @@ func (c *cli) planFiles(ctx context.Context, asked applyAsked) (*filePlan, error
 	if err := c.call(ctx, http.MethodGet, "/v1/cluster", nil, &p.cluster); err != nil {
 		return nil, err
 	}
+	if p.cluster.Caller == nil {
+		return nil, errors.New("the nodes do not say what this access token may do: upgrade them first")
+	}
 	p.notesFiles = p.cluster.WayBack == api.WayBackClosed
 
 	if err := inTurn(ctx, p.planServices, p.planCaches, p.planRemovals); err != nil {
@@ -280,7 +283,7 @@ func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*additio
 	request := entry.Request
 	request.TakeOver = p.asked.takeOver
 	hidesRows := p.hidesRows()
-	request.NoRows = hidesRows && p.cluster.Caller != nil // older nodes know neither field
+	request.NoRows = hidesRows
 
 	a := &addition{cli: p.cli, name: entry.Name, entry: &request, hidesRows: hidesRows, targetChecks: &p.targetChecks}
 	a.asked = cacheAsked{noSchedule: request.NoSchedule,

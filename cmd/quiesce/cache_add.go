@@ -247,11 +247,7 @@ func (a *addition) askForPlan(ctx context.Context, given string) (err error) {
 	if err != nil {
 		return err
 	}
-	err = a.post(ctx, cachePath(a.name)+"/plan", request, &a.plan)
-	if refusedWith(err, api.CodeNotFound) {
-		return errors.New("the nodes are older than this program: upgrade them first")
-	}
-	if err != nil {
+	if err := a.post(ctx, cachePath(a.name)+"/plan", request, &a.plan); err != nil {
 		return err
 	}
 

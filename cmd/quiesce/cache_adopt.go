@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -102,11 +101,7 @@ See docs/adopt.md for the promise and its assumptions.`,
 func (c *cli) runSurvey(ctx context.Context, path string, request api.SurveyRequest) (found api.Survey, err error) {
 	for said := time.Now(); !found.Done; request.ID = found.ID {
 		found = api.Survey{}
-		err := c.post(ctx, path, request, &found)
-		if refusedWith(err, api.CodeNotFound) {
-			return found, errors.New("the nodes are older than this program: upgrade them first")
-		}
-		if err != nil {
+		if err := c.post(ctx, path, request, &found); err != nil {
 			return found, err
 		}
 		if found.Done || time.Since(said) <= progressAfter {

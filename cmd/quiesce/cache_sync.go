@@ -287,7 +287,9 @@ func (c *cli) openSchema(ctx context.Context, given string, source api.Server) (
 		return nil, usage("%w", err)
 	}
 	schema.Waits = func(why string) { c.say(why + "; trying again") }
-	if source.Name == "" || source.Reachable && source.Fingerprint == "" { // older nodes have no fingerprint
+
+	// A reachable source has no fingerprint if the node lost it just before reading that.
+	if source.Name == "" || source.Reachable && source.Fingerprint == "" {
 		return schema, nil
 	}
 	fingerprint, err := schema.Fingerprint(ctx)

@@ -232,7 +232,9 @@ func observedRollout(t *testing.T, over bool) *story {
 		switch ask {
 		case "GET /v1/rollouts/7":
 			if questions++; questions == 5 && over {
-				s.answers[ask] = []any{rolloutIs(6, "paused", "waves", 1, "done", "pending")}
+				paused := rolloutIs(6, "paused", "waves", 1, "done", "pending")
+				paused.PausedAfterCanary = true
+				s.answers[ask] = []any{paused}
 			}
 		case "POST /v1/rollouts/7/cancel":
 			s.answers["GET /v1/rollouts/7"] = []any{rolloutIs(7, "failed", "", 1)}

@@ -78,11 +78,7 @@ downgrade. quiesce status lists the improvements that are held back for that rea
 cannot be undone. Using a new feature has the same effect.`,
 		Args: takes(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			err := c.call(cmd.Context(), http.MethodPost, "/v1/cluster/upgrade/finish", nil, nil)
-			if refusedWith(err, api.CodeNotFound) {
-				return errors.New("the leader still runs an earlier version; upgrade all nodes first")
-			}
-			if err != nil {
+			if err := c.call(cmd.Context(), http.MethodPost, "/v1/cluster/upgrade/finish", nil, nil); err != nil {
 				return err
 			}
 			return c.done("The upgrade is finished. Earlier versions cannot run in this cluster any more.")

@@ -129,10 +129,9 @@ func (c *cli) tokenNew() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			made, err := c.postSecret(cmd.Context(), "/v1/tokens", t, func(key string) any {
-				return api.NewToken{Name: args[0], Rights: rights, Hash: hash, ClusterKey: key}
-			})
-			if err != nil {
+			ask := api.NewToken{Name: args[0], Rights: rights, Hash: hash, ClusterKey: keyOfToken(t)}
+			var made api.TokenVersion
+			if err := c.post(cmd.Context(), "/v1/tokens", ask, &made); err != nil {
 				return err
 			}
 			return c.issue(cmd.Context(), args[0], t, made, fmt.Sprintf("token %s has %s", args[0], strings.Join(rights, ", ")))
@@ -297,10 +296,9 @@ func (c *cli) tokenRenew() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			renewed, err := c.postSecret(cmd.Context(), tokenPath(args[0])+"/renew", t, func(key string) any {
-				return api.RenewToken{Hash: hash, ClusterKey: key}
-			})
-			if err != nil {
+			ask := api.RenewToken{Hash: hash, ClusterKey: keyOfToken(t)}
+			var renewed api.TokenVersion
+			if err := c.post(cmd.Context(), tokenPath(args[0])+"/renew", ask, &renewed); err != nil {
 				return err
 			}
 			return c.issue(cmd.Context(), args[0], t, renewed, fmt.Sprintf("the former secret works until quiesce token renew %s --finish", argument(args[0])))

@@ -24,15 +24,6 @@ func keyOfToken(t token.Token) string {
 	return clusterkey.Short(t.Pin)
 }
 
-// postSecret sends a request for a new secret with the name of its key, and without that to nodes of older versions.
-func (c *cli) postSecret(ctx context.Context, path string, t token.Token, body func(key string) any) (made api.TokenVersion, err error) {
-	err = c.post(ctx, path, body(keyOfToken(t)), &made)
-	if refused := refusalOf(err); refused != nil && slices.ContainsFunc(refused.Faults, func(f api.Fault) bool { return f.Field == "body.cluster_key" }) {
-		err = c.post(ctx, path, body(""), &made)
-	}
-	return made, err
-}
-
 // pinWarning returns what to know about a new token while a key is being replaced, or "".
 func (c *cli) pinWarning(ctx context.Context, name string, t token.Token) string {
 	var cluster api.Cluster

@@ -265,8 +265,9 @@ func (c *cli) lockRevoke() *cobra.Command {
 					"quiesce lock release --force %s takes the lock at once", argument(args[0]))
 			}
 			names := c.sessionNames(cmd.Context(), args[0])
-			taken, err := c.revoke(cmd.Context(), api.RevokeLock{Name: args[0], Token: token, WithinMs: millis(within), Reason: a.reason, By: a.by})
-			if err != nil {
+			ask := api.RevokeLock{Name: args[0], Token: token, WithinMs: millis(within), Reason: a.reason, By: a.by}
+			var taken api.Taken
+			if err := c.post(cmd.Context(), "/v1/locks/revoke", ask, &taken); err != nil {
 				return whyNotHeld(args[0], err)
 			}
 
@@ -286,20 +287,6 @@ func (c *cli) lockRevoke() *cobra.Command {
 		"take the lock after this time, even if a holder has not heard of the revocation (default their TTL plus 30s)")
 	cmd.Flags().Uint64Var(&token, "token", 0, "take the lock only from the holder with this fencing token")
 	return cmd
-}
-
-// revoke sends a revocation. Older nodes require a deadline, so they get the one that used to be the default.
-func (c *cli) revoke(ctx context.Context, ask api.RevokeLock) (taken api.Taken, err error) {
-	const formerDefaultMs = 30_000
-	err = c.post(ctx, "/v1/locks/revoke", ask, &taken)
-	if refused := refusalOf(err); ask.WithinMs != 0 || refused == nil || refused.Code != api.CodeInvalid {
-		return taken, err
-	}
-
-	ask.WithinMs = formerDefaultMs
-	taken = api.Taken{TakenInMs: formerDefaultMs, Warning: "the leader is older, and takes the lock after 30s even if a holder has a longer TTL"}
-	err = c.post(ctx, "/v1/locks/revoke", ask, &taken)
-	return taken, err
 }
 
 // whyNotHeld adds the name of the lock, which may be mistyped, to an error that a lock has no such holder.

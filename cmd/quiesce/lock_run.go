@@ -542,7 +542,7 @@ func (h *holding) reason() string {
 	return "the lease could not be renewed in time"
 }
 
-// watch checks regularly that the session still has the locks, because the keepalives of earlier nodes do not say so.
+// watch checks regularly that the session still has the locks. Only these checks notice that the access token is refused.
 func (h *holding) watch(ctx context.Context, taken chan<- string) {
 	ticker := time.NewTicker(h.ttl / checksPerTTL)
 	defer ticker.Stop()

@@ -265,7 +265,7 @@ func (k *rolloutChecks) take(p api.Rollout) {
 	if p.Index < k.now.Index {
 		return
 	}
-	if p.Step != k.now.Step || observing(p) && !observing(k.now) && !observed(k.now) {
+	if p.Step != k.now.Step || observing(p) && !observing(k.now) && !k.now.PausedAfterCanary {
 		k.passed, k.due = 0, time.Time{}
 	}
 	if p.Index != k.now.Index {
@@ -278,7 +278,7 @@ func (k *rolloutChecks) take(p api.Rollout) {
 const idle = time.Hour
 
 func (k *rolloutChecks) wait() time.Duration {
-	if k.done || !observing(k.now) && !observed(k.now) {
+	if k.done || !observing(k.now) && !k.now.PausedAfterCanary {
 		return idle
 	}
 	return max(0, time.Until(k.due))
@@ -287,27 +287,12 @@ func (k *rolloutChecks) wait() time.Duration {
 // observing reports whether the canary is being observed now.
 func observing(p api.Rollout) bool { return p.State == api.RolloutRunning && p.Stage == stageObserving }
 
-// observed reports whether the rollout has observed its canary and waits to be resumed. Older nodes do not say so.
-// There, if an operator paused it earlier, it is still in the stage of the canary or the observation; if later, it has
-// already asked more instances to stop.
-func observed(p api.Rollout) bool {
-	if p.PausedAfterCanary {
-		return true
-	}
-	step := stepOf(p)
-	return p.State == api.RolloutPaused && p.Stage == stageWaves && len(step.Targets) >= step.Canary &&
-		!slices.ContainsFunc(step.Targets[step.Canary:], func(t api.RolloutTarget) bool { return t.State != api.TargetPending && t.State != api.TargetSkipped })
-}
-
-// Stages of a step.
-const (
-	stageObserving = "observing"
-	stageWaves     = "waves"
-)
+// stageObserving is the stage of a step whose canary is being observed.
+const stageObserving = "observing"
 
 // step runs a check if one is due, and one more at the end of the observation, to detect late failures.
 func (k *rolloutChecks) step(ctx context.Context) {
-	over := observed(k.now)
+	over := k.now.PausedAfterCanary
 	if k.done || !observing(k.now) && !over || time.Now().Before(k.due) && !over {
 		return
 	}

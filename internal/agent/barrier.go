@@ -57,8 +57,6 @@ func (s *Server) barrier(c *connection, r request) error {
 		c.sayLast(fmt.Sprintf("behind %s %s %s", behind.Cache, behind.Reason, behind.Why))
 	case c.ctx.Err() != nil:
 		return context.Cause(c.ctx)
-	case errors.Is(err, errors.ErrUnsupported):
-		return &refusal{codeUnsupported, "the cluster is too old for barriers, so upgrade its nodes"}
 	default:
 		return err
 	}

@@ -2,8 +2,6 @@ package agent
 
 import (
 	"testing"
-
-	"github.com/quiescehq/quiesce/client/api"
 )
 
 func TestBarrier_AnswersWithOneLine(t *testing.T) {
@@ -28,8 +26,6 @@ func TestBarrier_AnswersWithOneLine(t *testing.T) {
 		p.expect(answer)
 		p.expectEnd()
 	}
-	w.cluster.FailNext(1, api.CodeNotFound, "/v1/barrier")
-	w.ask("barrier wait=1m").expect("error unsupported ")
 	w.cluster.Hang()
 	defer w.cluster.Resume()
 	w.ask("barrier").expect("error unavailable ")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"math"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/quiescehq/quiesce/client"
-	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/ginquiesce"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
@@ -139,16 +137,7 @@ func TestReadYourWrites_WaitsBrieflyAndNeverFailsARequest(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		h.answers(ctx, http.MethodPost, "/order", 0, 100*ms)
 		h.wantCount(`{result="current"} 1`)
-
-		h.cluster.FailNext(math.MaxInt, api.CodeNotFound, "/v1/barrier")
-		for range 3 {
-			h.answers(ctx, http.MethodPost, "/order", 0, 0)
-		}
-		h.wantCount(`{result="skipped"} 62`)
-		h.cluster.ClearFaults()
-		time.Sleep(time.Minute)
-		h.answers(ctx, http.MethodPost, "/order", 0, 100*ms)
-		h.wantCount(`{result="current"} 2`)
+		h.wantCount(`{result="skipped"} 60`)
 	})
 }
 

@@ -1,10 +1,8 @@
 package locks_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"sync/atomic"
 	"testing"
@@ -134,8 +132,7 @@ func TestLearnedGrant_BlocksItsNameThoughTheHolderIsLostAtOnce(t *testing.T) {
 	t.Parallel()
 	for name, option := range blockers {
 		for how, over := range map[string]func(*quiescetest.Cluster) *http.Client{
-			"present nodes": (*quiescetest.Cluster).HTTPClient,
-			"earlier nodes": withoutConfirmations,
+			"no lost answer": (*quiescetest.Cluster).HTTPClient,
 			"a lost answer": func(cluster *quiescetest.Cluster) *http.Client {
 				return turningAway(cluster, "locks.confirm", func() {})
 			},
@@ -158,19 +155,6 @@ func TestLearnedGrant_BlocksItsNameThoughTheHolderIsLostAtOnce(t *testing.T) {
 			})
 		}
 	}
-}
-
-// withoutConfirmations returns a client of nodes that refuse the field confirm as unknown, as earlier releases do.
-func withoutConfirmations(cluster *quiescetest.Cluster) *http.Client {
-	return &http.Client{Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
-		body, err := io.ReadAll(r.Body)
-		if err != nil {
-			return nil, err
-		}
-		r = r.Clone(r.Context())
-		r.Body = io.NopCloser(bytes.NewReader(bytes.ReplaceAll(body, []byte(`"confirm"`), []byte(`"unknown"`))))
-		return cluster.HTTPClient().Transport.RoundTrip(r)
-	})}
 }
 
 func TestUnlearnedGrant_KeepsTheHoldOfAnEarlierEntryOfItsOwner(t *testing.T) {

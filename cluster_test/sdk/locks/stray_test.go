@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -135,15 +134,10 @@ func TestStray_GrantOfAnInstanceIsReleased(t *testing.T) {
 	r.awaitLocks()
 }
 
-func TestStray_GrantIsFoundOnNodesThatCannotListBySession(t *testing.T) {
+func TestStray_GrantOfAnotherSessionIsLeftAlone(t *testing.T) {
 	tier.Full(t)
 	r := newRestorable(t)
-	inner := &http.Transport{}
-	t.Cleanup(inner.CloseIdleConnections)
-	s := r.session(&http.Client{Transport: roundTripper(func(request *http.Request) (*http.Response, error) {
-		request.URL.RawQuery = strings.Replace(request.URL.RawQuery, "session=", "unknown=", 1)
-		return inner.RoundTrip(request)
-	})})
+	s := r.session(nil)
 	foreign := must(r.session(nil).RWLock("a").RLock(t.Context()))
 	stray := must(s.RWLock("a").RLock(t.Context()))
 	backup := r.Backup(r.Leader())

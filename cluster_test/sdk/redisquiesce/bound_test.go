@@ -351,12 +351,11 @@ func TestBound_TakesNoWatermarkOfAnotherCluster(t *testing.T) {
 	b.awaitLog("this Redis has no watermark for n:{id}")
 }
 
-func TestBound_IsOffForAnOldClusterAndByItsOption(t *testing.T) {
+func TestBound_IsOffWithoutWatermarksAndByItsOption(t *testing.T) {
 	t.Parallel()
-	old, off := newBounded(t), newBounded(t).publish("other:{id}")
-	old.cluster.FailNext(1_000, api.CodeNotFound, "/v1/watermarks")
-	old.awaitHit(old.getter(), 2*shortBound)
-	old.awaitLog("the cluster publishes no watermarks")
+	unpublished, off := newBounded(t), newBounded(t).publish("other:{id}")
+	unpublished.awaitHit(unpublished.getter(), 2*shortBound)
+	unpublished.awaitLog("the cluster publishes no watermarks")
 	off.awaitHit(off.getter(redisquiesce.MaxStale(0)), 2*shortBound)
 	if off.said(distrusts) > 0 {
 		t.Error("a cache without a bound looks at the watermarks")

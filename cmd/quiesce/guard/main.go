@@ -47,16 +47,13 @@ func Main() int {
 	in, out := pipes()
 	decoder := json.NewDecoder(in)
 	var first order
-	if err := decoder.Decode(&first); err != nil || first.Spec == nil {
+	if err := decoder.Decode(&first); err != nil || first.Spec == nil || first.Program == nil {
 		return CodeCannotRun
 	}
 	catchAll()
 	exits := make(chan os.Signal, 1) // one notification is enough for several exits
 	signal.Notify(exits, syscall.SIGCHLD)
 	g := &guard{spec: *first.Spec, out: json.NewEncoder(out), children: exits, asked: map[int]bool{}}
-	if first.Program == nil { // from an older program
-		first.Program = programOf(g.spec)
-	}
 	if err := g.start(*first.Program); err != nil {
 		g.outcome = Outcome{Code: codeOf(err), Fault: err.Error()}
 	} else {
