@@ -90,30 +90,140 @@ func TestOutbox_GrantsOnlyToAnAccountThatExistsOnTheSourcesServer(t *testing.T) 
 	u.want(`quiesce-node add --outbox --yes --mysql "$(echo "$M" | sed s/127.0.0.1/localhost/)"`, 0, "added the outbox of main")
 }
 
-func TestGrants_OfTheOutboxLeaveASharedAccountItsWrites(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	for _, former := range []string{"ALL ON shop_prod.*", "SELECT, INSERT ON `shop%`.*"} {
-		for _, flags := range []string{`--yes --mysql "${M}_prod"`, "--print-sql"} {
-			t.Run(former+" "+flags, func(t *testing.T) {
-				t.Parallel()
-				u := newUser(t)
-				u.exec("CREATE DATABASE shop_prod; CREATE TABLE shop_prod.t (id INT); CREATE USER shared IDENTIFIED BY 'pw'; GRANT " + former + " TO shared")
-				peer := harness.FreeAddr(t)
-				u.Must(t, `mkdir own; cat > own/node.yaml <<END
+// withSharedAccount runs some SQL after it has created the database shop_prod and the user shared, and writes the folder own of a node
+// that logs in as that user.
+func (u *user) withSharedAccount(statements string) {
+	u.exec("CREATE DATABASE shop_prod; CREATE TABLE shop_prod.t (id INT); CREATE USER shared IDENTIFIED BY 'pw'; " + statements)
+	peer := harness.FreeAddr(u.t)
+	u.Must(u.t, `mkdir own; cat > own/node.yaml <<END
 node_id: n1
 data_dir: $HOME/data
-http_addr: `+harness.FreeAddr(t)+`
+http_addr: `+harness.FreeAddr(u.t)+`
 peer_addr: `+peer+`
 expect: [{id: n1, peer_addr: "`+peer+`"}]
 sources: {main: {dsn: "shared:pw@tcp($DB)/shop_prod"}}
 END`)
+}
 
-				if printed := u.Must(t, "quiesce-node add own --outbox "+flags); flags == "--print-sql" {
+const addOutboxToOwn = `quiesce-node add own --outbox --yes --mysql "${M}_prod"`
+
+func (u *user) grantsOf(account string) (all string) {
+	rows, err := u.db.Query("SHOW GRANTS FOR " + account)
+	must(u.t, err)
+	defer rows.Close()
+
+	for rows.Next() {
+		var line string
+		must(u.t, rows.Scan(&line))
+		all += line + "\n"
+	}
+	must(u.t, rows.Err())
+	return all
+}
+
+func TestGrants_OfTheOutboxLeaveASharedAccountItsWrites(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	for name, former := range map[string]string{
+		"all":      "GRANT ALL ON shop_prod.* TO shared",
+		"unquoted": "GRANT SELECT, INSERT ON shop_prod.* TO shared; SET GLOBAL sql_quote_show_create = OFF",
+	} {
+		for _, command := range []string{addOutboxToOwn, "quiesce-node add own --outbox --print-sql"} {
+			t.Run(name+" "+command, func(t *testing.T) {
+				t.Parallel()
+				u := newUser(t)
+				u.withSharedAccount(former)
+
+				if printed := u.Must(t, command); command != addOutboxToOwn {
 					u.exec(printedSQL(printed))
 				}
 				services.ExecAll(t, services.Open(t, "shared:pw@tcp("+u.addr+")/shop_prod"), "INSERT INTO t VALUES (1)", "DELETE FROM quiesce_outbox")
 			})
 		}
+	}
+}
+
+func TestGrants_ThatAreUncertainAreLeftToAnAdministrator(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.withSharedAccount("GRANT ALL ON `shop%`.* TO shared; GRANT SELECT ON `%prod`.* TO shared")
+	before := u.grantsOf("shared")
+
+	u.want(addOutboxToOwn, 1, "is refused, because it could hide the grant of ALL PRIVILEGES on `shop%`.*", "MySQL was not changed")
+	u.want("quiesce-node add own --outbox --print-sql", 1, "is refused")
+	u.want("grep -c outbox own/node.yaml", 1, "0")
+	if after := u.grantsOf("shared"); after != before || u.outboxTables() != 0 {
+		t.Fatalf("the refusal has left %d tables, and changed the grants from\n%sto\n%s", u.outboxTables(), before, after)
+	}
+
+	u.exec("GRANT SELECT, REFERENCES, TRIGGER ON `shop\\_prod`.* TO shared")
+	u.want(addOutboxToOwn, 0, "checks passed")
+}
+
+func TestGrants_HideNoGrantOfAMandatoryRole(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	if u.hasMariaDB() {
+		t.Skip("only MySQL has mandatory roles")
+	}
+	u.withSharedAccount("GRANT SELECT ON shop_prod.t TO shared; CREATE ROLE staff; GRANT INSERT ON `shop%`.* TO staff; SET GLOBAL mandatory_roles = 'staff'")
+	t.Cleanup(func() { u.exec("SET GLOBAL mandatory_roles = ''") })
+
+	u.want(addOutboxToOwn, 1, "it could hide the grant of INSERT on `shop%`.*")
+	u.exec("REVOKE INSERT ON `shop%`.* FROM staff; GRANT INSERT ON shop.* TO staff")
+	u.want(addOutboxToOwn, 0, "checks passed")
+}
+
+func TestGrants_NeedAnAdministratorWhoSeesTheOtherAccounts(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.withSharedAccount(`GRANT SELECT ON shop_prod.* TO shared; CREATE USER owner IDENTIFIED BY 'pw';
+		GRANT ALL ON shop_prod.* TO owner WITH GRANT OPTION; GRANT PROCESS ON *.* TO owner WITH GRANT OPTION`)
+	const command = `quiesce-node add own --outbox --yes --mysql "mysql://owner:pw@$DB/shop_prod"`
+
+	u.want(command, 1, "nothing was changed", "may read the database mysql")
+	u.exec("GRANT SELECT ON mysql.* TO owner")
+	u.want(command, 0, "checks passed")
+}
+
+func TestGrants_GoOnlyToTheAccountWithWhichTheNodesLogIn(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.createDatabases("archive", "private")
+	initialize := `quiesce-node init --yes --mysql "$M" --redis "$R" --port ` + freePort(t)
+	u.want(initialize, 0)
+	name, _, _ := strings.Cut(u.loginOf("quiesce-node"), ":")
+	reader := "'" + name + "'@'10.%'"
+	u.exec("CREATE USER " + reader + " IDENTIFIED BY 'pw'; GRANT SELECT ON shop.orders TO " + reader)
+	before := u.grantsOf(reader)
+
+	// The server applies a grant for all hosts to the reader too.
+	u.want(addOutbox+` --yes --mysql "$M"`, 1, "would also apply it to "+reader)
+	u.want(initialize+" --databases archive", 1, "would also apply it to "+reader)
+
+	u.exec("RENAME USER " + name + " TO " + name + "@'127.0.0.1'")
+	u.want(addOutbox+` --yes --mysql "$M"`, 0, "-- GRANT PROCESS ON *.* TO "+reader, "checks passed")
+	u.want(initialize+" --databases archive", 0, "checks passed")
+	u.readsOnly(u.loginOf("quiesce-node"), "archive", "private")
+	if after := u.grantsOf(reader); after != before || u.accounts() != 2 {
+		t.Errorf("the user has %d accounts, want 2; the grants of the reader have gone from\n%sto\n%s", u.accounts(), before, after)
+	}
+}
+
+func TestGrants_ReachEachAccountThatInitHasMade(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.exec("CREATE USER ''@'db.example'")
+	u.want(`quiesce-node init --yes --mysql "$M" --redis "$R" --port `+freePort(t), 0)
+	name, _, _ := strings.Cut(u.loginOf("quiesce-node"), ":")
+
+	u.want(addOutbox+` --yes --mysql "$M"`, 0, "checks passed")
+	if grants := u.grantsOf(name + "@'db.example'"); !strings.Contains(grants, "quiesce_outbox") {
+		t.Errorf("the account for a node on db.example has only\n%s", grants)
 	}
 }

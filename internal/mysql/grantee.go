@@ -1,20 +1,24 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 )
 
-// A server does not add up the grants that match a database. It uses the one that fits best, so a new grant can hide an older one, and
-// take its privileges away. The hidden grant can be one with a wildcard, one for another host of the same user, or on MySQL that of a
-// role. Grants on a table hide each other only across hosts.
+// A GRANT on a database or a table can do more than it says, in two ways.
 //
-// So privileges are added to an account's existing grant on the same database or table. If it has none, the new grant repeats the
-// privileges of those that it hides.
+// A server does not add up the grants that match a database, but uses the one that fits best. So a new grant can hide an older one and
+// take its privileges away. The hidden grant can have a wildcard, belong to the same user at another host, or on MySQL belong to a role.
+// The servers differ in which grant they prefer.
+//
+// A server also chooses a grant by the client's host, and not by its account. So a grant to 'app'@'%' applies to 'app'@'10.%' too,
+// unless that account has a grant of its own there.
+//
+// [Script.Grant] refuses a statement that could do either.
 
 const allPrivileges = "ALL PRIVILEGES"
 
@@ -24,32 +28,32 @@ type Scope struct {
 	IsPattern       bool // a star in Database stands for any text; see [WhyNoPatternGrant]
 }
 
-// heldGrant is a grant on a database or a table, as SHOW GRANTS prints it.
+// heldGrant is a grant as SHOW GRANTS prints it.
 type heldGrant struct {
-	host            string
 	database, table string   // without a table, the database is a pattern
 	privileges      []string // some may have a list of columns
-	hasGrantOption  bool
 }
 
-func (g heldGrant) includes(privileges []string) bool {
-	lacks := func(name string) bool { return !slices.Contains(g.privileges, name) }
-	return !lacks(allPrivileges) || !slices.ContainsFunc(privileges, lacks)
+// includes reports whether some privileges contain all that are wanted.
+func includes(privileges, wanted []string) bool {
+	lacks := func(name string) bool { return !slices.Contains(privileges, name) }
+	return !lacks(allPrivileges) || !slices.ContainsFunc(wanted, lacks)
 }
 
-// Grantee is an account with the grants that a new one could hide.
+// Grantee is an account with its grants.
 type Grantee struct {
+	Host string
 	name string // as GRANT wants it
 	grantSettings
 
+	global  []string // its privileges on all databases
 	own     []heldGrant
-	lent    []heldGrant // of the same user for other hosts, which apply where the account has none of its own
 	byRoles []heldGrant // only on MySQL, because MariaDB adds the privileges of a role to those of the account
 
+	// unambiguous is a database such as shop_prod, if the account's grant on it has no escapes and matches no other database.
+	unambiguous string
 	// usesUnseenGrant means that the account can use its database, although none of its grants says so.
 	usesUnseenGrant bool
-	// isUnread means that its grants are unknown. It gets none on a whole database then.
-	isUnread bool
 }
 
 // grantSettings has the settings of a server that decide which databases a grant matches.
@@ -82,66 +86,40 @@ func (s grantSettings) spelled(name string) string {
 
 // NewGrantee returns an account that has no grant yet.
 func NewGrantee(user, host string, partialRevokes bool) Grantee {
-	return Grantee{name: quotedText(user) + "@" + quotedText(host), grantSettings: grantSettings{partialRevokes: partialRevokes}}
+	return Grantee{Host: host, name: quotedText(user) + "@" + quotedText(host), grantSettings: grantSettings{partialRevokes: partialRevokes}}
 }
 
-// Name returns the account as GRANT names it.
-func (g Grantee) Name() string { return g.name }
+// Names returns some accounts as a GRANT lists them.
+func Names(accounts ...Grantee) string {
+	var names []string
+	for _, account := range accounts {
+		names = append(names, account.name)
+	}
+	return strings.Join(names, ", ")
+}
 
-// UsesUnseenGrant reports whether the account relies on a grant for another host, which only an administrator can read.
-func (g Grantee) UsesUnseenGrant() bool { return g.usesUnseenGrant }
-
-// IsUnread reports whether the session could not read the account's grants.
-func (g Grantee) IsUnread() bool { return g.isUnread }
-
-// Self returns the account of the session, as far as it can see its own grants.
+// Self returns the account of the session.
 func (a *Account) Self(ctx context.Context) (Grantee, error) {
 	self, err := a.account(ctx, "", false)
 	return self.Grantee, err
 }
 
-// Grantees returns all accounts of a user by their hosts. The session must be allowed to read mysql.user, and should be allowed
-// to read that whole database.
-func (a *Account) Grantees(ctx context.Context, user string) (map[string]Grantee, error) {
+// Grantees returns all accounts of a user. The session must be allowed to read the database mysql.
+func (a *Account) Grantees(ctx context.Context, user string) (all []Grantee, err error) {
 	var hosts []string
-	err := a.each(ctx, "SELECT Host AS host FROM mysql.user WHERE User = ?", []any{user},
+	err = a.each(ctx, "SELECT Host AS host FROM mysql.user WHERE User = ? ORDER BY 1", []any{user},
 		func(cell map[string]string) { hosts = append(hosts, cell["host"]) })
 	if err != nil {
 		return nil, err
 	}
 
-	all := map[string]Grantee{}
 	for _, host := range hosts {
 		found, err := a.account(ctx, user+"@"+host, false)
-		if errors.Is(err, ErrDenied) {
-			all[host] = Grantee{name: NewGrantee(user, host, false).name, isUnread: true}
-			continue
-		}
 		if err != nil {
 			return nil, err
 		}
-
-		// MySQL lists the privileges of roles only on request.
-		found.byRoles = nil
-		if found.roles != "" {
-			withRoles, err := a.readGrants(ctx, "SHOW GRANTS FOR "+found.name+" USING "+found.roles, account{}, false)
-			if err != nil {
-				return nil, err
-			}
-			found.byRoles = withRoles.own
-		}
-
 		found.name = NewGrantee(user, host, false).name
-		all[host] = found.Grantee
-	}
-
-	for host, borrower := range all {
-		for _, other := range hosts {
-			if other != host && borrower.coversHost(other, host) {
-				borrower.lent = append(borrower.lent, all[other].own...)
-			}
-		}
-		all[host] = borrower
+		all = append(all, found.Grantee)
 	}
 	return all, nil
 }
@@ -163,81 +141,121 @@ func (s grantSettings) coversHost(other, host string) bool {
 	return like(other, host)
 }
 
-// Grant returns the statements that give some accounts privileges, and take none away. Accounts that need the same share a statement.
-func Grant(accounts []Grantee, scope Scope, privileges ...string) (statements []string) {
-	var order []grantClauses
-	names := map[grantClauses][]string{}
-	for _, account := range accounts {
-		for _, clauses := range account.clausesFor(scope, privileges) {
-			if names[clauses] == nil {
-				order = append(order, clauses)
-			}
-			names[clauses] = append(names[clauses], account.name)
-		}
-	}
+// Script collects statements for some accounts of a user.
+type Script struct {
+	Accounts []Grantee
+	Others   []Grantee // the remaining accounts of that user, which must not change
 
-	for _, c := range order {
-		statements = append(statements, "GRANT "+c.privileges+" ON "+c.on+" TO "+strings.Join(names[c], ", ")+c.with)
-	}
-	return statements
+	Statements  []string
+	HasRefusals bool // a comment with the reason stands for a grant whose effect is uncertain
 }
 
-// grantClauses is a GRANT statement without its accounts.
-type grantClauses struct{ privileges, on, with string }
+// Add appends statements.
+func (s *Script) Add(statements ...string) { s.Statements = append(s.Statements, statements...) }
 
-func (g Grantee) clausesFor(scope Scope, privileges []string) (all []grantClauses) {
-	if g.isUnread && scope.Table == "" {
-		return nil
+// Grant adds a statement for each account that lacks some privileges, if that changes nothing else.
+func (s *Script) Grant(scope Scope, privileges ...string) {
+	user := slices.Concat(s.Accounts, s.Others)
+	for _, g := range s.Accounts {
+		if g.holds(user, scope, privileges) {
+			continue
+		}
+
+		statement := "GRANT " + strings.Join(privileges, ", ") + " ON " + g.spelling(scope) + " TO " + g.name
+		if why := cmp.Or(g.whyItMayTake(user, scope, privileges), g.whyItMayLend(user, s.Others, scope, privileges)); why != "" {
+			statement = "/* " + strings.ReplaceAll(statement+" is refused, because "+why, "*/", "* /") + " */"
+			s.HasRefusals = true
+		}
+		s.Add(statement)
+	}
+}
+
+// holds reports whether the account has some privileges, whichever grant the server prefers.
+func (g Grantee) holds(user []Grantee, scope Scope, privileges []string) bool {
+	if includes(g.global, privileges) || (scope.Table != "" && g.holds(user, Scope{Database: scope.Database}, privileges)) {
+		return true
 	}
 
-	own := bestOf(g.matching(g.own, scope))
-	on := g.spelling(scope)
+	grants := g.inUse(user, scope)
+	mayLack := func(held heldGrant) bool {
+		mayCoverOnlyPart := scope.IsPattern && !g.isSpelledAs(held, scope)
+		return mayCoverOnlyPart || !includes(held.privileges, privileges)
+	}
+	return len(grants) > 0 && !slices.ContainsFunc(grants, mayLack)
+}
 
-	// The database may be spelled with or without escapes, and another spelling would be a new grant.
-	for _, held := range own {
+// whyItMayTake returns how a grant could take privileges from the account, or "".
+func (g Grantee) whyItMayTake(user []Grantee, scope Scope, privileges []string) string {
+	if g.usesUnseenGrant && len(g.lenders(user)) == 0 {
+		return "the account relies on a grant to an anonymous account or to its user at another host, which the new one could hide; " +
+			"repeat that grant for this account first"
+	}
+
+	// A statement with the spelling of an existing grant extends it, and so hides nothing new. MySQL also adds a role's grant of that spelling.
+	isExtended := func(held heldGrant) bool { return g.isSpelledAs(held, scope) }
+	rivals := slices.DeleteFunc(g.matching(g.byRoles, scope), isExtended)
+	if !slices.ContainsFunc(g.own, isExtended) {
+		rivals = append(rivals, g.inUse(user, scope)...)
+	}
+
+	for _, held := range rivals {
+		if !includes(privileges, held.privileges) {
+			return fmt.Sprintf("it could hide the grant of %s on %s, which the account has by itself, by a role or by another host of its user; "+
+				"add the privileges to that grant, or grant them together with all that the account must keep", strings.Join(held.privileges, ", "), held.scope())
+		}
+	}
+	return ""
+}
+
+// whyItMayLend returns how a grant could give privileges to one of the other accounts, or "".
+func (g Grantee) whyItMayLend(user, others []Grantee, scope Scope, privileges []string) string {
+	for _, other := range others {
+		borrows := g.coversHost(g.Host, other.Host) && len(other.matching(other.own, scope)) == 0
+		if borrows && !other.holds(user, scope, privileges) {
+			return "the server would also apply it to " + other.name + ", which has no grant of its own there; " +
+				"run it yourself if that account may have the privileges, or give the nodes a user of their own"
+		}
+	}
+	return ""
+}
+
+// lenders returns the accounts of the user whose grants apply where the account has none.
+func (g Grantee) lenders(user []Grantee) []Grantee {
+	return slices.DeleteFunc(slices.Clone(user), func(other Grantee) bool { return other.Host == g.Host || !g.coversHost(other.Host, g.Host) })
+}
+
+// inUse returns the grants among which the server chooses for the account.
+func (g Grantee) inUse(user []Grantee, scope Scope) []heldGrant {
+	grants := g.matching(g.own, scope)
+	if at := slices.IndexFunc(grants, func(held heldGrant) bool { return g.isSpelledAs(held, scope) }); at >= 0 {
+		return grants[at : at+1]
+	}
+
+	if len(grants) == 0 {
+		for _, lender := range g.lenders(user) {
+			grants = append(grants, g.matching(lender.own, scope)...)
+		}
+	}
+	return grants
+}
+
+// matching returns the grants that compete with one on a scope. For a pattern, those are all grants with a wildcard.
+func (g Grantee) matching(grants []heldGrant, scope Scope) []heldGrant {
+	return slices.DeleteFunc(slices.Clone(grants), func(held heldGrant) bool {
 		switch {
-		case held.table != "":
-			return []grantClauses{{privileges: strings.Join(privileges, ", "), on: on}}
-		case g.isSameName(quote(held.database)+".*", on), g.isSameName(held.database, scope.Database):
-			all = append(all, grantClauses{privileges: strings.Join(privileges, ", "), on: quote(held.database) + ".*"})
+		case !g.isSameName(held.table, scope.Table):
+			return true
+		case scope.Table != "":
+			return !g.isSameName(held.database, scope.Database)
+		case scope.IsPattern:
+			return !hasWildcard(held.database)
 		}
-	}
-
-	lacksAny := func(held heldGrant) bool { return !held.includes(privileges) }
-	hasAllByWildcard := len(own) > 0 && !slices.ContainsFunc(own, lacksAny)
-	if len(all) > 0 || hasAllByWildcard {
-		return all
-	}
-
-	hidden := own
-	if len(own) == 0 {
-		hidden = bestOf(g.matching(g.lent, scope))
-	}
-	// MySQL adds a role's grant to the account's only if both spell the database alike. Otherwise one of them can hide the other.
-	if scope.Table == "" {
-		byWildcard := slices.DeleteFunc(g.matching(g.byRoles, scope), func(held heldGrant) bool { return g.isSameName(quote(held.database)+".*", on) })
-		hidden = slices.Concat(hidden, byWildcard)
-	}
-	return []grantClauses{repeating(hidden, privileges, on)}
+		return !g.matches(held.database, scope.Database)
+	})
 }
 
-func repeating(hidden []heldGrant, privileges []string, on string) grantClauses {
-	clauses := grantClauses{on: on}
-	for _, held := range hidden {
-		privileges = slices.Concat(privileges, held.privileges)
-		if held.hasGrantOption {
-			clauses.with = " WITH GRANT OPTION"
-		}
-	}
-
-	clauses.privileges = strings.Join(distinct(privileges), ", ")
-	if slices.Contains(privileges, allPrivileges) { // it cannot stand in a list
-		clauses.privileges = allPrivileges
-	}
-	return clauses
-}
-
-// spelling returns how a new grant names a scope.
+// spelling returns how a statement names a scope. It follows an existing grant that has no escapes, because another spelling would
+// be a new grant.
 func (g Grantee) spelling(scope Scope) string {
 	switch {
 	case scope.Table != "":
@@ -245,48 +263,27 @@ func (g Grantee) spelling(scope Scope) string {
 	case scope.IsPattern:
 		return PatternScope(scope.Database)
 	}
-	return DatabaseScope(scope.Database, g.partialRevokes)
-}
 
-// matching returns the grants that apply to all of a scope, and that compete with a new grant on it.
-func (g Grantee) matching(grants []heldGrant, scope Scope) []heldGrant {
-	database := scope.Database
-	if scope.IsPattern { // only a % matches this text
-		database = strings.ReplaceAll(database, "*", strings.Repeat("\x00", patternCharactersMax))
+	escaped := DatabaseScope(scope.Database, g.partialRevokes)
+	hasEscaped := slices.ContainsFunc(g.own, func(held heldGrant) bool { return g.isSameName(held.scope(), escaped) })
+	if scope.Database == g.unambiguous && !hasEscaped {
+		return quote(scope.Database) + ".*"
 	}
-
-	return slices.DeleteFunc(slices.Clone(grants), func(held heldGrant) bool {
-		if scope.Table == "" {
-			return held.table != "" || !g.matches(held.database, database)
-		}
-		return !g.isSameName(held.table, scope.Table) || !g.isSameName(held.database, database)
-	})
+	return escaped
 }
 
-// bestOf leaves out the grants that are already hidden, so that repeating the others gives an account nothing new. Where the servers
-// differ in which grant they prefer, it keeps both.
-func bestOf(grants []heldGrant) []heldGrant {
-	return slices.DeleteFunc(slices.Clone(grants), func(held heldGrant) bool {
-		return slices.ContainsFunc(grants, func(other heldGrant) bool {
-			if other.host != held.host {
-				return isNarrower(other.host, held.host)
-			}
-			return isNarrower(other.database, held.database)
-		})
-	})
+func (g Grantee) isSpelledAs(held heldGrant, scope Scope) bool {
+	return g.isSameName(held.scope(), g.spelling(scope))
 }
 
-var (
-	beforeWildcard = regexp.MustCompile(`^(?:\\.|[^\\_%])*`)
-	escaped        = regexp.MustCompile(`\\(.)`)
-)
+// scope returns what the grant applies to, as a statement names it.
+func (g heldGrant) scope() string {
+	if g.table == "" {
+		return quote(g.database) + ".*"
+	}
+	return quote(g.database) + "." + quote(g.table)
+}
 
-// isNarrower reports whether every server prefers a pattern to another one: its first wildcard comes later, and the other covers it.
-func isNarrower(pattern, other string) bool {
-	plain := func(text string) string { return escaped.ReplaceAllString(text, "$1") }
-	fixed := func(text string) int { return len(plain(beforeWildcard.FindString(text))) }
-	hasWildcard := func(text string) bool { return beforeWildcard.FindString(text) != text }
-
-	beginsLater := fixed(pattern) > fixed(other) || (!hasWildcard(pattern) && hasWildcard(other))
-	return beginsLater && like(other, plain(pattern))
+func hasWildcard(pattern string) bool {
+	return strings.ContainsAny(strings.NewReplacer(`\\`, "", `\_`, "", `\%`, "").Replace(pattern), "_%")
 }

@@ -72,14 +72,12 @@ func (a account) lacks(wanted ...privilege) (grants []string) {
 
 // grant returns the statements that add privileges on a table, for "" on the database, or everywhere.
 func (a account) grant(table string, privileges []string) []string {
-	switch {
-	case table == everywhere:
+	if table == everywhere {
 		return []string{"GRANT " + strings.Join(privileges, ", ") + " ON " + everywhere + " TO " + a.name}
-	case a.usesUnseenGrant:
-		return []string{"/* The account " + a.name + " relies on a grant to its user for another host, which a new grant would hide. " +
-			"Repeat that grant for this account, and then ask again. */"}
 	}
-	return Grant([]Grantee{a.Grantee}, Scope{Database: a.database, Table: table}, privileges...)
+	sql := Script{Accounts: []Grantee{a.Grantee}}
+	sql.Grant(Scope{Database: a.database, Table: table}, privileges...)
+	return sql.Statements
 }
 
 // MissingSelect returns the GRANT for an account that sees tables of the application, and may read none of them. Otherwise, and if the
@@ -125,10 +123,25 @@ func (s *Source) account(ctx context.Context, user string, definer bool) (accoun
 	}
 
 	// The session is in the database, so some grant must allow that.
-	grantee := Grantee{name: accountName(user), grantSettings: settings, usesUnseenGrant: isOwn}
+	grantee := Grantee{Host: user[strings.LastIndexByte(user, '@')+1:], name: accountName(user), grantSettings: settings, usesUnseenGrant: isOwn}
 	a, err := s.readGrants(ctx, statement, account{Grantee: grantee, database: s.database}, definer)
-	if a.roles != "" { // MySQL prints the privileges of active roles as the account's own
-		a.byRoles = a.own
+
+	// MySQL lists the privileges of roles that are not active only on request.
+	if err == nil && a.roles != "" {
+		var withRoles account
+		withRoles, err = s.readGrants(ctx, "SHOW GRANTS FOR "+a.name+" USING "+a.roles, account{}, false)
+		a.byRoles = withRoles.own
+	}
+
+	isUnescaped := func(held heldGrant) bool { return held.table == "" && a.isSameName(held.database, s.database) }
+	if err == nil && hasWildcard(s.database) && slices.ContainsFunc(a.own, isUnescaped) {
+		a.unambiguous = s.database
+		const matches = "SELECT SCHEMA_NAME AS name FROM information_schema.SCHEMATA WHERE SCHEMA_NAME LIKE ?"
+		err = s.eachVia(ctx, s.pool, matches, []any{s.database}, func(cell map[string]string) {
+			if name := cell["name"]; !a.isSameName(name, s.database) && a.matches(s.database, name) {
+				a.unambiguous = ""
+			}
+		})
 	}
 	return a, err
 }
@@ -179,13 +192,19 @@ func (a *account) note(line string, definer bool) {
 		}
 	}
 
-	if granted && host != "" && database != "*" {
-		held := heldGrant{host: unquote(host), database: unquote(database), privileges: privileges,
-			hasGrantOption: strings.HasSuffix(line, " WITH GRANT OPTION")}
-		if table != "*" {
-			held.table = unquote(table)
-		}
-		a.own = append(a.own, held)
+	if strings.HasSuffix(line, " WITH GRANT OPTION") {
+		privileges = append(privileges, "GRANT OPTION")
+	}
+	switch {
+	case !granted: // a partial revoke
+		a.global = nil
+	case host == "": // MariaDB lists roles and PUBLIC too
+	case database == "*":
+		a.global = append(a.global, privileges...)
+	case table == "*":
+		a.own = append(a.own, heldGrant{database: unquote(database), privileges: privileges})
+	default:
+		a.own = append(a.own, heldGrant{database: unquote(database), table: unquote(table), privileges: privileges})
 	}
 }
 

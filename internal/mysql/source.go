@@ -209,6 +209,7 @@ func withVariables(plain *mysql.Config, more map[string]string) *mysql.Config {
 		"time_zone":        "'+00:00'",
 		"sql_mode":         "'STRICT_TRANS_TABLES,NO_ENGINE_SUBSTITUTION'", // PAD_CHAR_TO_FULL_LENGTH and ANSI_QUOTES would change results
 
+		"sql_quote_show_create":    "1", // the results of SHOW GRANTS and SHOW CREATE are parsed
 		"lock_wait_timeout":        lockWaitSeconds,
 		"innodb_lock_wait_timeout": lockWaitSeconds,
 		"wait_timeout":             idleSeconds,

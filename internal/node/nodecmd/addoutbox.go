@@ -111,24 +111,33 @@ func (r *addRun) createOutbox(ctx context.Context, servers *setup.Servers, sourc
 		source.DSN = source.Outbox.DSN
 	}
 	user := addressOf(source).User
-	statements, err := servers.OutboxStatements(ctx, addressOf(source))
+	if err := servers.FindAccounts(ctx, addressOf(source), r.printSQL); err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	sql, forOthers, err := servers.OutboxStatements()
 	if err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
 
-	run, err := r.confirm(servers, "The outbox needs three tables, and the nodes' account needs privileges for them:", statements)
+	// These are comments, so that nobody runs them by pasting the whole output.
+	if len(forOthers.Accounts) > 0 {
+		fmt.Fprintf(r.out, "\nThe other accounts of %s stay as they are. If a node logs in with one of them, it needs:\n\n    -- %s;\n",
+			user, strings.Join(forOthers.Statements, ";\n    -- "))
+	}
+
+	run, err := r.confirm(servers, "The outbox needs three tables, and the nodes' account needs privileges for them:", sql)
 	if err != nil {
 		return err
 	}
 	if !run {
 		fmt.Fprintln(r.out, "\nMySQL was not changed. Have an administrator run these statements before the nodes are reloaded:")
-		printSQL(r.out, statements)
+		printSQL(r.out, sql.Statements)
 		return nil
 	}
 
-	if done, err := servers.Run(ctx, statements); err != nil {
+	if done, err := servers.Run(ctx, sql.Statements); err != nil {
 		return fmt.Errorf("%s cannot run statement %d of %d, and no file was changed; use another account, or --print-sql: %w",
-			servers.MySQL.User, done+1, len(statements), err)
+			servers.MySQL.User, done+1, len(sql.Statements), err)
 	}
 	step(r.out, "outbox", "the tables exist, and %s has the privileges above", user)
 	return nil

@@ -316,7 +316,9 @@ func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, n
 		return fmt.Errorf("the MySQL password in %s is empty, or has a backslash or a control character, so init cannot create its account; "+
 			"write another one there", r.dir)
 	}
-	servers.ReadGrants(ctx, account.User)
+	if err := servers.FindAccounts(ctx, addressOf(source), r.printSQL); err != nil {
+		return fmt.Errorf("MySQL was not changed: %w", err)
+	}
 	run, err := r.confirmSQL(servers, account)
 	if err != nil {
 		return err
@@ -331,13 +333,17 @@ func (r *initRun) confirmSQL(servers *setup.Servers, account setup.Account) (run
 }
 
 // confirm shows statements below a heading, and reports whether they may be run, or are to be printed for an administrator.
-func (r *initRun) confirm(servers *setup.Servers, heading string, statements []string) (run bool, err error) {
-	if r.printSQL {
+func (r *initRun) confirm(servers *setup.Servers, heading string, sql *mysql.Script) (run bool, err error) {
+	if r.printSQL && !sql.HasRefusals {
 		return false, nil
 	}
 
 	fmt.Fprintln(r.out, "\n"+heading)
-	printSQL(r.out, statements)
+	printSQL(r.out, sql.Statements)
+	if sql.HasRefusals {
+		return false, errors.New("MySQL was not changed, because the effect of a GRANT is uncertain; have an administrator run the statements " +
+			"above and follow their comments, and then run this command again")
+	}
 	if r.yes {
 		return true, nil
 	}
@@ -355,7 +361,7 @@ func (r *initRun) confirm(servers *setup.Servers, heading string, statements []s
 }
 
 func (r *initRun) finish(ctx context.Context, servers *setup.Servers, account setup.Account, run bool) error {
-	statements := servers.Statements(account, r.capture())
+	statements := servers.Statements(account, r.capture()).Statements
 	if !run {
 		fmt.Fprintln(r.out, "\nMySQL was not changed. Have an administrator run these statements, which contain the account's password:")
 		printSQL(r.out, statements)

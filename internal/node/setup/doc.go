@@ -6,6 +6,7 @@
 //	S1  [Look] changes nothing. Only [Servers.Run] changes MySQL, by statements that its caller can show first.
 //	S2  Every statement can be repeated, and none drops or alters anything that exists.
 //	S3  [Folder.Write] replaces no file, and the configuration is written last. A folder that has one is complete.
+//	S4  Only the accounts with which the nodes log in get privileges, and no account loses one. A grant that may do more is refused.
 //
 // # Accounts
 //

@@ -33,9 +33,12 @@ type Servers struct {
 	ignoresCase            bool          // in the names of databases
 	furtherScopes          []mysql.Scope // of the grants on other databases: see AddDatabases
 	policy                 passwordPolicy
-	hosts                  []string                 // for which the node's account is created
-	existing               map[string]mysql.Grantee // by host: see ReadGrants
+	hosts                  []string // for which the node's account is created
 	account                *mysql.Account
+
+	// The accounts of the nodes' user: see FindAccounts.
+	ofNodes, others []mysql.Grantee
+	loginErr        error // of the nodes' address, from this machine
 }
 
 // Look logs in to both servers, or to one if the address of the other is empty. The caller must close the result.

@@ -3,7 +3,6 @@ package setup
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -24,35 +23,27 @@ type Capture struct {
 
 func (c Capture) hasOutbox() bool { return c.Triggers || c.Outbox }
 
-// namesOf returns some accounts as a GRANT lists them.
-func namesOf(accounts []mysql.Grantee) string {
-	var names []string
-	for _, account := range accounts {
-		names = append(names, account.Name())
+// Statements returns the SQL that creates the account, with all that it needs. It needs no SUPER, and grants none. If the user may
+// exist, call [Servers.FindAccounts] first.
+func (s *Servers) Statements(a Account, capture Capture) *mysql.Script {
+	sql := &mysql.Script{Accounts: slices.Clone(s.ofNodes), Others: s.others}
+	hasHost := func(host string) bool {
+		return slices.ContainsFunc(s.ofNodes, func(g mysql.Grantee) bool { return g.Host == host })
 	}
-	return strings.Join(names, ", ")
-}
 
-// ReadGrants makes [Servers.Statements] keep the privileges of a user that may exist already. It does nothing if they may not be read.
-func (s *Servers) ReadGrants(ctx context.Context, user string) {
-	s.existing, _ = s.account.Grantees(ctx, user)
-}
-
-// Statements returns the SQL that creates the account, with all that it needs. It needs no SUPER, and grants none.
-func (s *Servers) Statements(a Account, capture Capture) []string {
-	var all []string
-	var accounts []mysql.Grantee
-	for _, host := range s.hosts {
-		grantee, exists := s.existing[host]
-		if !exists || grantee.IsUnread() {
-			grantee = mysql.NewGrantee(a.User, host, s.partialRevokes)
+	// A user that an administrator has limited to some hosts gets no account for others.
+	if len(s.ofNodes) == 0 || hasHost(anyHost) {
+		for _, host := range s.hosts {
+			grantee := mysql.NewGrantee(a.User, host, s.partialRevokes)
+			sql.Add("CREATE USER IF NOT EXISTS " + mysql.Names(grantee) + " IDENTIFIED BY " + literal(a.Password))
+			if !hasHost(host) {
+				sql.Accounts = append(sql.Accounts, grantee)
+			}
 		}
-		accounts = append(accounts, grantee)
-		all = append(all, "CREATE USER IF NOT EXISTS "+grantee.Name()+" IDENTIFIED BY "+literal(a.Password))
 	}
 
-	account := namesOf(accounts)
-	grant := func(privileges, scope string) { all = append(all, "GRANT "+privileges+" ON "+scope+" TO "+account) }
+	account := mysql.Names(sql.Accounts...)
+	grant := func(privileges, scope string) { sql.Add("GRANT " + privileges + " ON " + scope + " TO " + account) }
 
 	monitor := "REPLICATION CLIENT" // with which it sees whether the server is a replica that lags behind
 	if s.mariaDB && !s.rds {        // the master user of Amazon RDS cannot grant it
@@ -60,73 +51,87 @@ func (s *Servers) Statements(a Account, capture Capture) []string {
 	}
 
 	if s.RecordsFounding {
-		all = append(all, mysql.FoundingStatements(s.MySQL.Database, account)...)
+		sql.Add(mysql.FoundingStatements(s.MySQL.Database, account)...)
 	}
 
 	if capture.hasOutbox() {
-		all = append(all, s.outboxStatements(accounts)...)
+		s.createOutbox(sql)
+		s.grantOutbox(sql)
 	}
 	if capture.Triggers {
 		grant("PROCESS, "+monitor, "*.*")
-		return all
+		return sql
 	}
 
 	if !capture.Outbox {
-		all = append(all, mysql.Grant(accounts, mysql.Scope{Database: s.MySQL.Database}, "SELECT", "REFERENCES")...)
+		sql.Grant(mysql.Scope{Database: s.MySQL.Database}, "SELECT", "REFERENCES")
 	}
 	for _, scope := range s.furtherScopes {
-		all = append(all, mysql.Grant(accounts, scope, "SELECT", "REFERENCES")...)
+		sql.Grant(scope, "SELECT", "REFERENCES")
 	}
 	grant("REPLICATION SLAVE, "+monitor+", PROCESS", "*.*")
 	if s.needsMarker {
-		all = append(all, binlog.MarkerStatements(s.MySQL.Database, account)...)
+		sql.Add(binlog.MarkerStatements(s.MySQL.Database, account)...)
 	}
 	if s.rds {
 		grant("SELECT", "mysql.rds_configuration") // for the retention of the binary log
 	}
-	return all
+	return sql
 }
 
-// OutboxStatements returns the SQL that adds the outbox to a source whose account exists. own is the address that the nodes use.
-func (s *Servers) OutboxStatements(ctx context.Context, own address.MySQL) ([]string, error) {
-	accounts, err := s.existingAccounts(ctx, own)
-	if err != nil {
-		return nil, err
+// OutboxStatements returns the SQL that adds the outbox for the accounts that [Servers.FindAccounts] has found, and the SQL that
+// the user's other accounts would need.
+func (s *Servers) OutboxStatements() (sql, forOthers *mysql.Script, err error) {
+	if len(s.ofNodes) == 0 { // MariaDB can respond to a GRANT for an unknown account by creating it without a password
+		return nil, nil, fmt.Errorf("the nodes' account was not found; create it first, or name an administrator who may read the database mysql "+
+			"with --mysql: %w", s.loginErr)
 	}
-	return append(s.outboxStatements(accounts), "GRANT PROCESS ON *.* TO "+namesOf(accounts)), nil // with which it sees a TRUNCATE
+
+	sql, forOthers = &mysql.Script{Accounts: s.ofNodes, Others: s.others}, &mysql.Script{Accounts: s.others, Others: s.ofNodes}
+	s.createOutbox(sql)
+	for _, each := range []*mysql.Script{sql, forOthers} {
+		s.grantOutbox(each)
+		each.Add("GRANT PROCESS ON *.* TO " + mysql.Names(each.Accounts...)) // with which it sees a TRUNCATE
+	}
+	return sql, forOthers, nil
 }
 
-// existingAccounts returns the accounts of the nodes on this server. It never guesses, because MariaDB can respond to a GRANT for an
-// unknown account by creating it without a password.
-func (s *Servers) existingAccounts(ctx context.Context, own address.MySQL) ([]mysql.Grantee, error) {
+// FindAccounts finds the accounts with which the nodes log in at an address, and the other accounts of that user. If the SQL is only
+// printed, its reader judges it, so the other accounts may remain unknown.
+func (s *Servers) FindAccounts(ctx context.Context, own address.MySQL, isOnlyPrinted bool) error {
 	here, err := s.account.Fingerprint(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	current, there, loginErr := logInAs(ctx, own) // the account may be limited to other machines
+	self, there, loginErr := logInAs(ctx, own) // the account may be limited to other machines
 	if loginErr == nil && here != there {
-		return nil, fmt.Errorf("the source is at %s, and --mysql leads to another server; correct that address, or choose another --name", own.Addr)
+		return fmt.Errorf("the source is at %s, and --mysql leads to another server; correct that address, or choose another --name", own.Addr)
+	}
+	if s.loginErr = loginErr; loginErr == nil {
+		s.ofNodes = []mysql.Grantee{self}
 	}
 
-	var accounts []mysql.Grantee
-	byHost, _ := s.account.Grantees(ctx, own.User) // not every administrator may read them
-	for _, host := range slices.Sorted(maps.Keys(byHost)) {
-		accounts = append(accounts, byHost[host])
+	all, err := s.account.Grantees(ctx, own.User)
+	if err != nil && loginErr == nil && !isOnlyPrinted {
+		return fmt.Errorf("the effect of a GRANT depends on the other accounts of %s; name an administrator who may read the database mysql "+
+			"with --mysql, or use --print-sql: %w", own.User, err)
 	}
 
-	const askAdministrator = "name an administrator who may read the database mysql with --mysql"
-	switch {
-	case slices.ContainsFunc(accounts, mysql.Grantee.IsUnread) && loginErr == nil && !current.UsesUnseenGrant():
-		return append(accounts, current), nil // an account can read its own grants
-	case len(accounts) > 0:
-		return accounts, nil
-	case loginErr != nil:
-		return nil, fmt.Errorf("the nodes' account %s was not found; create it first, or %s: %w", own.User, askAdministrator, loginErr)
-	case current.UsesUnseenGrant():
-		return nil, fmt.Errorf("the account %s relies on a grant to its user for another host, which a new grant could hide; %s",
-			current.Name(), askAdministrator)
+	// init has created an account for each of s.hosts, and nodes on other machines may use any of them.
+	isAsInitLeftIt := Account{User: own.User}.MadeByInit() && (loginErr != nil || slices.Contains(s.hosts, self.Host))
+	for _, account := range all {
+		switch {
+		case loginErr == nil && account.Host == self.Host: // its own session has seen more of its grants
+		case len(all) == 1, isAsInitLeftIt && slices.Contains(s.hosts, account.Host):
+			s.ofNodes = append(s.ofNodes, account)
+		default:
+			s.others = append(s.others, account)
+		}
 	}
-	return []mysql.Grantee{current}, nil
+	if len(s.ofNodes) == 0 && len(all) > 0 {
+		return fmt.Errorf("cannot tell with which of %s the nodes log in; run the command on the machine of a node: %w", mysql.Names(all...), loginErr)
+	}
+	return nil
 }
 
 // logInAs returns the account that an address logs in to, and the fingerprint of its database.
@@ -145,21 +150,18 @@ func logInAs(ctx context.Context, own address.MySQL) (self mysql.Grantee, finger
 	return self, fingerprint, err
 }
 
-// outboxStatements returns the SQL that creates the outbox tables, and lets some accounts use them.
-func (s *Servers) outboxStatements(accounts []mysql.Grantee) (all []string) {
-	database := mysql.Quote(s.MySQL.Database)
+func (s *Servers) createOutbox(sql *mysql.Script) {
 	for _, create := range mysql.OutboxTables {
-		all = append(all, strings.Replace(create, " quiesce_", " "+database+".quiesce_", 1))
+		sql.Add(strings.Replace(create, " quiesce_", " "+mysql.Quote(s.MySQL.Database)+".quiesce_", 1))
 	}
+}
 
-	grant := func(table string, privileges ...string) {
-		all = append(all, mysql.Grant(accounts, mysql.Scope{Database: s.MySQL.Database, Table: table}, privileges...)...)
-	}
-	grant("", "SELECT", "REFERENCES", "TRIGGER") // without TRIGGER, the account cannot see that a trigger is missing
-	grant("quiesce_outbox", "DELETE")
-	grant("quiesce_refused", "INSERT")
-	grant("quiesce_fence", "INSERT", "DELETE")
-	return all
+func (s *Servers) grantOutbox(sql *mysql.Script) {
+	on := func(table string) mysql.Scope { return mysql.Scope{Database: s.MySQL.Database, Table: table} }
+	sql.Grant(on(""), "SELECT", "REFERENCES", "TRIGGER") // without TRIGGER, the account cannot see that a trigger is missing
+	sql.Grant(on("quiesce_outbox"), "DELETE")
+	sql.Grant(on("quiesce_refused"), "INSERT")
+	sql.Grant(on("quiesce_fence"), "INSERT", "DELETE")
 }
 
 // CreateMarker creates the table that following the binary log needs on some servers, and reports whether it did. It does
