@@ -39,6 +39,9 @@ var declaredLevels = map[string]int{
 	"mapping.Column.Declared": feature.Level9, // only the leader adds it, and mapping.Spec.Adapt compares the level
 }
 
+// readAsAbsent has the released fields that need no counterpart, because what they stored now means the same as their absence.
+var readAsAbsent = map[string]bool{"mapping.Spec.SharesPrefix": true} // it was stored as owns_prefix: false
+
 // droppedOnPurpose has the fields that a reduction clears although the level knows them, because of another field that must go.
 var droppedOnPurpose = map[string]bool{
 	"FinishReconciliation.Keep": true, // without Blind, the result would count as a look for orphan keys
@@ -276,6 +279,7 @@ func checkAgainstReleases(t *testing.T, stored map[string]fieldForm) {
 	for _, name := range slices.Sorted(maps.Keys(releasedForms)) {
 		got, exists := stored[name]
 		switch want := releasedForms[name]; {
+		case readAsAbsent[name]:
 		case !exists:
 			t.Errorf("%s was released, and is gone", name)
 		case got.level != want.level:

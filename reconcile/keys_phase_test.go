@@ -477,7 +477,7 @@ func TestKeys_CountsAreExactAcrossLeadersAndLostAnswers(t *testing.T) {
 		t.Fatalf("seed %d, %d leaders, %d lost: %s %q %+v, want %+v", seed, leaders, lost, p.State, p.Reason, p.Keys, want)
 	}
 	before := w.tokens()
-	w.log.Must(t, fsm.ApproveReconciliation{ID: reconciliation})
+	w.log.Must(t, fsm.ApproveReconciliation{ID: reconciliation, Limit: fsm.TokenMax}) // only a leader's own approval outlasts it in full
 	p = round()
 	if given := w.tokens() - before; p.State != fsm.ReconciliationDone || p.Keys.Removed != planted || p.Keys.Orphan != planted || w.log.pending() != planted || given < planted {
 		t.Errorf("seed %d: %s %q %+v, %d events, %d tokens", seed, p.State, p.Reason, p.Keys, w.log.pending(), given)

@@ -20,7 +20,7 @@ func (m *Mapping) MinLevel() int {
 // MinLevel is [Mapping.MinLevel] as far as the settings alone show it. The keys and columns may need a higher level.
 func (s Spec) MinLevel() int {
 	switch {
-	case len(s.Keep) > 0 && s.Mode != Invalidate:
+	case len(s.Keep) > 0 && (s.Mode == WriteThrough || s.Mode == WriteIfPresent):
 		return LevelKeepAny
 	case len(s.Keep) > 0:
 		return LevelKeep

@@ -281,6 +281,7 @@ func (s *story) shards(unfit []string, newcomers ...string) {
 
 const (
 	owning  = `{"mode":"write_through","owns_prefix":true}`
+	objects = `{"mode":"write_through","owns_prefix":true,"encoding":"json","key":"orders:{id}","primary_key":["id"]}`
 	adopted = `{"mode":"invalidate"}`
 )
 
@@ -422,7 +423,12 @@ var stories = []struct {
 	}},
 	{"the cause comes again while the repair runs", func(s *story) { s.need("flushed"); s.repairing(); s.need("flushed again") }},
 	{"the repair is paused", func(s *story) { s.need("flushed"); s.do(fsm.PauseReconciliation{ID: s.repairing()}) }},
-	{"the repair awaits approval", func(s *story) { s.put(owning); s.need("truncated"); s.askForApproval(s.repairing()) }},
+	{"the repair awaits approval", func(s *story) { s.put(objects); s.need("truncated"); s.askForApproval(s.repairing()) }},
+	{"the repair of an adopted cache awaits approval", func(s *story) {
+		s.put(`{"mode":"invalidate","keys":["cart:{id}","{de|en}:cart:{id}"],"primary_key":["id"],"repeat_after_ms":0}`)
+		s.need("truncated")
+		s.askForApproval(s.repairing())
+	}},
 	{"a new cause replaces a repair that awaits approval", func(s *story) {
 		s.put(owning)
 		s.need("truncated")
@@ -431,11 +437,13 @@ var stories = []struct {
 		s.showAfter(0)
 		s.showAfter(2 * time.Second)
 	}},
-	{"the keys of a cascade need no approval", func(s *story) { s.put(owning); s.cascade(); s.askForApproval(s.repairing()) }},
-	{"the table is truncated while those keys are removed", func(s *story) {
+	{"the repair after a cascade asks about another program's keys", func(s *story) { s.put(objects); s.cascade(); s.askForApproval(s.repairing()) }},
+	{"the table is truncated while the keys of a cascade are removed", func(s *story) {
 		s.put(owning)
 		s.cascade()
-		s.askForApproval(s.repairing())
+		id := s.repairing()
+		s.askForApproval(id)
+		s.do(fsm.ApproveReconciliation{ID: id, Limit: fsm.TokenMax})
 		s.pass(2 * time.Second)
 		s.need("truncated")
 		s.showAfter(4 * time.Second)

@@ -148,7 +148,7 @@ func TestRule_TheSameDeclarationGivesTheSameMapping(t *testing.T) {
 
 func TestRule_AFlagChangesOnlyWhatItNames(t *testing.T) {
 	dependent := map[string]string{"key": "key_columns fold owns_prefix", "exclude": "columns embed",
-		"mode": "columns embed encoding ttl_ms fold"}
+		"mode": "columns embed encoding ttl_ms fold owns_prefix"}
 	playHistories(t, func(h *history) {
 		for range 20 {
 			h.step()
