@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"fmt"
 	"net/http"
 	"sync"
 	"testing"
@@ -62,7 +63,7 @@ func TestBackup_RestoreOfAnOldBackupIssuesNoTokenTwice(t *testing.T) {
 		}
 		c.AwaitWhole()
 		more()
-		if token := tokens.take(c, openSession(c, longSession), "after the restore"); token <= restored.Token {
+		if token := tokens.take(c, openSession(c, longSession), fmt.Sprint("after restore ", round)); token <= restored.Token {
 			t.Errorf("token %d after a restore that went to %d", token, restored.Token)
 		}
 	}

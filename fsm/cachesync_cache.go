@@ -36,7 +36,7 @@ func (c PutCache) level() int {
 }
 
 func (c PutCache) reduced(level int) Command {
-	if c.Mapping.backlog().needsRepairInstead() {
+	if level < feature.Level6 && c.Mapping.backlog().needsRepairInstead() {
 		c.Fill = true
 		c.Options.RowsOnly = false
 	}

@@ -92,7 +92,7 @@ func (c DeleteMapping) reduced(int) Command {
 func (c PutMapping) level() int {
 	return max(levelIf(c.Extended, feature.Level1), levelIf(c.Broad, feature.Level3), levelIf(c.Qualified || len(c.Sources) > 0, feature.Level4),
 		levelIf(c.Zoned, feature.Level5),
-		levelIf(c.Succession != nil, feature.Level5), levelIf(!c.backlog().IsZero(), feature.Level6), c.MinLevel)
+		c.Succession.level(), levelIf(!c.backlog().IsZero(), feature.Level6), c.MinLevel)
 }
 
 func (c ObserveTable) level() int {

@@ -35,6 +35,20 @@ func (f FormerKeys) ID() string { return eventKey(f.Mapping, strconv.FormatUint(
 type Residue struct {
 	Fields []string `cbor:"1,keyasint,omitempty" json:",omitempty"`
 	Types  []string `cbor:"2,keyasint,omitempty" json:",omitempty"`
+
+	// With these, the mapping recognizes the earlier values of deleted rows as its own.
+	Lacks       []string `cbor:"3,keyasint,omitempty" json:",omitempty"`
+	OtherExpiry bool     `cbor:"4,keyasint,omitempty" json:",omitempty"`
+}
+
+// IsZero reports whether the keys can have nothing from earlier mappings.
+func (r Residue) IsZero() bool { return len(r.Fields)+len(r.Types)+len(r.Lacks) == 0 && !r.OtherExpiry }
+
+func (by *Succession) level() int {
+	if by == nil || by.Residue == nil {
+		return levelIf(by != nil, feature.Level5)
+	}
+	return max(feature.Level5, levelIf(len(by.Residue.Lacks) > 0 || by.Residue.OtherExpiry, feature.Level11))
 }
 
 // Succession says how a new revision of a mapping relates to the keys that Quiesce has written before.
@@ -68,7 +82,7 @@ func (x *Exclusions) inBounds() bool {
 }
 
 func (c PutMapping) reduced(level int) Command {
-	needsRepair := c.backlog().needsRepairInstead()
+	needsRepair := level < feature.Level6 && c.backlog().needsRepairInstead()
 	c.Succession = c.Succession.reduced(level)
 	if needsRepair && c.Succession != nil {
 		c.Succession.OtherShards = true // the only field by which this command can ask an earlier node for a reconciliation
@@ -76,13 +90,22 @@ func (c PutMapping) reduced(level int) Command {
 	return c
 }
 
-// reduced returns a copy with the fields that a node of a level below feature.Level6 knows.
+// reduced returns a copy with the fields that a node of a level below feature.Level11 knows.
 func (by *Succession) reduced(level int) *Succession {
 	if by == nil || level < feature.Level5 {
 		return nil
 	}
 	known := *by
-	known.Backlog = Backlog{}
+	if level < feature.Level6 {
+		known.Backlog = Backlog{}
+	}
+
+	if by.level() >= feature.Level11 {
+		known.Residue = &Residue{Fields: by.Residue.Fields, Types: by.Residue.Types}
+		if known.Residue.IsZero() {
+			known.Residue = nil
+		}
+	}
 	return &known
 }
 

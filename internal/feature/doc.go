@@ -39,6 +39,6 @@ const (
 	// caches and for those with a zero date, and the record that a cache has had the outbox table.
 	Level10 = 10
 
-	// Level11 adds the setting keep to caches that Quiesce writes.
+	// Level11 adds the setting keep to caches that Quiesce writes, and their memory of the form that their earlier values have.
 	Level11 = 11
 )

@@ -45,8 +45,10 @@ type Mapping struct {
 	showsRow     bool // see ShowsRow
 	masksAll     bool // a column was masked, and the columns are unknown now
 
-	formerFields []string // see Residue
-	formerTypes  []string
+	formerFields   []string // see Residue
+	formerTypes    []string
+	addedFields    []string
+	hadOtherExpiry bool
 
 	adaptation
 }

@@ -6,6 +6,9 @@ import "slices"
 type Residue struct {
 	Fields []string // that the values no longer have
 	Types  []string // in Redis
+
+	Lacks       []string // fields that the values have gained
+	OtherExpiry bool     // the keys have gained or lost their expiry
 }
 
 // withResidue returns a mapping that takes the residue for a difference, never shows it, and removes it with each write.
@@ -14,6 +17,8 @@ func (m *Mapping) withResidue(r *Residue) *Mapping {
 	clearing.formerFields = r.Fields
 	clearing.masksAll = m.masksAll || len(r.Fields) > 0
 	clearing.formerTypes = r.Types
+	clearing.addedFields = r.Lacks
+	clearing.hadOtherExpiry = r.OtherExpiry
 	return &clearing
 }
 
@@ -24,6 +29,23 @@ func (m *Mapping) Fields() []string {
 		fields = append(fields, c.Field())
 	}
 	return fields
+}
+
+// CertainFields returns the names of the columns' members or fields that each value of Quiesce's has, whichever mapping wrote it.
+func (m *Mapping) CertainFields() (fields []string) {
+	for i, column := range m.Selected() {
+		name := m.spec.Columns[i].Field()
+		mayBeLeftOut := m.spec.Encoding == Hash && column.Nullable
+		if !mayBeLeftOut && !slices.Contains(m.addedFields, name) {
+			fields = append(fields, name)
+		}
+	}
+	return fields
+}
+
+// MayHaveExpiry reports whether Quiesce may have written a value of the mapping with an expiry, or for false without one.
+func (m *Mapping) MayHaveExpiry(expires bool) bool {
+	return m.hadOtherExpiry || expires == (m.spec.TTLMillis > 0)
 }
 
 // Types returns the Redis types with which Quiesce may have written them.

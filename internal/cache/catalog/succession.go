@@ -61,11 +61,16 @@ func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Success
 		next.Shared = next.Shared || !p.Spec().OwnsPrefix || !slices.Equal(p.Spec().KeyPatterns(), planned.Spec().KeyPatterns())
 		residue.Types = append(residue.Types, p.Types()...)
 		residue.Fields = append(residue.Fields, p.Fields()...)
+
+		if planned.Spec().RecognizesOwnValues() && p.Spec().RecognizesOwnValues() {
+			residue.Lacks = append(residue.Lacks, without(planned.CertainFields(), p.CertainFields())...)
+			residue.OtherExpiry = residue.OtherExpiry || p.MayHaveExpiry(planned.Spec().TTLMillis == 0)
+		}
 	}
 
 	residue.Fields = without(residue.Fields, planned.Fields())
 	residue.Types = without(residue.Types, planned.Types())
-	if planned.NeedsRow() && len(residue.Types)+len(residue.Fields) > 0 {
+	if planned.NeedsRow() && !residue.IsZero() {
 		next.Residue = &residue
 	}
 	return &next

@@ -77,7 +77,7 @@ func IsOwn(m *mapping.Mapping, key string, actual mapping.Actual) bool {
 		return true
 	case spec.NegativeTTLMillis > 0 && string(actual.Value) == "null":
 		return true
-	case actual.Type != spec.Encoding.Type(), (actual.TTLMillis != mapping.NoExpiry) != (spec.TTLMillis > 0):
+	case actual.Type != spec.Encoding.Type(), !m.MayHaveExpiry(actual.TTLMillis != mapping.NoExpiry):
 		return false
 	case m.IsGroup():
 		return true
@@ -91,14 +91,11 @@ func IsOwn(m *mapping.Mapping, key string, actual mapping.Actual) bool {
 		return false
 	}
 
-	for i, column := range m.Selected() {
-		_, exists := present[spec.Columns[i].Field()]
-		mayBeAbsent := spec.Encoding == mapping.Hash && column.Nullable
-		if !exists && !mayBeAbsent {
-			return false
-		}
+	isAbsent := func(field string) bool {
+		_, exists := present[field]
+		return !exists
 	}
-	return true
+	return !slices.ContainsFunc(m.CertainFields(), isAbsent)
 }
 
 // otherFields describes the first field of a hash that the mapping would overwrite and that has a foreign format. A column
