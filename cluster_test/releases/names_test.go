@@ -25,24 +25,23 @@ import (
 
 const module = "github.com/quiescehq/quiesce/"
 
-// unpromised matches the packages that are not the product, or that other programs cannot import.
-var unpromised = regexp.MustCompile(`^(cluster_test|examples)(/|$)|(^|/)internal/`)
+// promised matches the packages that applications and their tests import. The server's Go names may change with any release.
+var promised = regexp.MustCompile(`^(client|quiescetest)(/|$)`)
 
-// addGo adds the exported names of all modules, and the node's settings.
+const configPackage = "internal/node/config"
+
+// addGo adds the exported names of those packages, and the node's settings.
 func (s surface) addGo(t *testing.T, sources string) {
-	for _, folder := range []string{".", "client", "client/grpcquiesce", "client/quiescetest"} {
-		if _, err := os.Stat(filepath.Join(sources, folder, "go.mod")); err != nil {
-			continue
-		}
-		load := compiled
-		if strings.HasPrefix(folder, "client/") {
-			load = typeChecked
-		}
-		for path, p := range load(t, sources, folder) {
-			if config := p.Scope().Lookup("Config"); config != nil && (path == "cmd/node" || path == "internal/config" || path == "internal/node/config") {
-				s.addSettings("setting ", config.Type())
+	for _, packages := range []map[string]*types.Package{
+		compiled(t, sources, "./"+configPackage, "./quiescetest/...", "./client/..."),
+		typeChecked(t, sources, "client/grpcquiesce"),
+		typeChecked(t, sources, "client/quiescetest"),
+	} {
+		for path, p := range packages {
+			if path == configPackage {
+				s.addSettings("setting ", p.Scope().Lookup("Config").Type())
 			}
-			if p.Name() == "main" || unpromised.MatchString(path) {
+			if p.Name() == "main" || !promised.MatchString(path) || strings.Contains(path+"/", "/internal/") {
 				continue
 			}
 			for _, name := range p.Scope().Names() {
@@ -54,10 +53,11 @@ func (s surface) addGo(t *testing.T, sources string) {
 	}
 }
 
-// compiled returns the packages of a module by their folders.
-func compiled(t *testing.T, sources, folder string) map[string]*types.Package {
-	list := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-export", "-f", "{{if .Export}}{{.ImportPath}} {{.Export}}{{end}}", "./...")
-	list.Dir, list.Stderr = filepath.Join(sources, folder), t.Output()
+// compiled returns some packages of the workspace by their folders.
+func compiled(t *testing.T, sources string, patterns ...string) map[string]*types.Package {
+	list := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-export", "-f", "{{if .Export}}{{.ImportPath}} {{.Export}}{{end}}")
+	list.Args = append(list.Args, patterns...)
+	list.Dir, list.Stderr = sources, t.Output()
 	out, err := list.Output()
 	must(t, err)
 	all := map[string]*types.Package{}

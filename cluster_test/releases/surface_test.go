@@ -33,12 +33,8 @@ func TestSurface_NothingThatWasReleasedIsGone(t *testing.T) {
 		return
 	}
 	present, quiesce := surfaceOf(t, harness.Root(t)), harness.Build(t, "", "cmd/quiesce")
-	for line := range maps.Clone(present) {
-		name, _, _ := strings.Cut(line, ": ") // a release whose types were renamed has recorded names alone
-		present[name] = true
-	}
 	files, err := filepath.Glob("testdata/*/surface.txt")
-	if err != nil || len(files) < 2 {
+	if err != nil || len(files) == 0 {
 		t.Fatalf("recorded surfaces: %v, %v", files, err)
 	}
 	for _, file := range files {
@@ -70,7 +66,20 @@ func surfaceOf(t *testing.T, sources string) surface {
 		s.add("flag quiesce-node -%s", name[1])
 	}
 	s.addGo(t, sources)
+	s.addMetrics(t, sources)
 	return s
+}
+
+var metricRow = regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\w+) \\|([^|]*)\\|")
+
+// addMetrics adds the metrics of the manual. A test of cluster_test/monitoring holds that page to what the programs export.
+func (s surface) addMetrics(t *testing.T, sources string) {
+	for _, row := range metricRow.FindAllStringSubmatch(string(read(t, sources, "deploy/monitoring/metrics.md")), -1) {
+		s.add("metric %s: %s", row[1], row[2])
+		for _, label := range strings.Fields(strings.ReplaceAll(row[3], ",", " ")) {
+			s.add("metric %s label %s", row[1], label)
+		}
+	}
 }
 
 var (
