@@ -18,7 +18,7 @@ import (
 )
 
 // LastRelease is the newest release, to which a cluster must be able to go back.
-const LastRelease = "d2ee4c14"
+const LastRelease = "a12df790"
 
 // commitFile is the file in a checkout that has the full id of its commit.
 const commitFile = ".commit"

@@ -169,7 +169,7 @@ func TestStaff_SharesRedisWithTheReleasedSDK(t *testing.T) {
 func TestStaff_SharesRedisWithAnOlderSDK(t *testing.T) {
 	tier.Extra(t)
 	t.Parallel()
-	for _, commit := range []string{"70544487", "2d8b1220", "78b3b0cc"} {
+	for _, commit := range []string{"70544487", "2d8b1220", "78b3b0cc", "d2ee4c14"} {
 		t.Run(commit, func(t *testing.T) { sharesRedisWith(t, commit) })
 	}
 }

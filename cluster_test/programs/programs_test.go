@@ -72,10 +72,11 @@ func TestPrograms_OfTheOtherReleasesAndTheExamplesBuild(t *testing.T) {
 	harness.Build(t, "", staff)
 	harness.BuildAll(t, "examples/frameworks")
 
-	buildReleases(t, "48ad541", "f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487", "2d8b1220", "78b3b0cc")
+	buildReleases(t, "48ad541", "f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487", "2d8b1220", "78b3b0cc", "d2ee4c14")
 	harness.Build(t, harness.Checkout(t, "70544487"), staff)
 	harness.Build(t, harness.Checkout(t, "2d8b1220"), staff)
 	harness.Build(t, harness.Checkout(t, "78b3b0cc"), staff)
+	harness.Build(t, harness.Checkout(t, "d2ee4c14"), staff)
 }
 
 func buildReleases(t *testing.T, commits ...string) {

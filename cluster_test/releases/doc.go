@@ -3,7 +3,7 @@
 //
 // testdata has a folder for each release, named by its commit, with files that the release itself wrote:
 //
-//	surface.txt   its routes, fields, codes, commands, flags, settings and exported Go names
+//	surface.txt   its routes, fields, codes, commands, flags, settings and metrics, and the Go names of client and quiescetest
 //	backup.gz     a backup with rows in every table, from the random commands of package fsm's tests
 //	STORE.zip     the data folder of a single node that restored that backup, logged more, and was killed
 //	STORE.digest  the digest of that node's state at its end
@@ -13,8 +13,8 @@
 //
 // The files of f84cec7 and later releases come from nodes with a real MySQL and Redis. Each restored the backup of 48ad541,
 // got the caches that caches_test.go, adopted_test.go, shards_test.go, parents_test.go, packed_test.go, rollouts_test.go,
-// migrations_test.go or counts_test.go lists, and wrote its own backup. So a few tables are empty there, whose rows had
-// expired by then.
+// migrations_test.go, counts_test.go or past_test.go lists, and wrote its own backup. So a few tables are empty there, whose
+// rows had expired by then.
 //
 // The state of 7249c6a6 came through another cluster of that release, which added the cache notes, so that its claim has an
 // origin. Its redis.jsonl also has the claims of a rival cluster, and values of the SDK's typed cache. EVAL sets these values,
@@ -29,11 +29,14 @@
 // The snapshots and the logs of d2ee4c14 each have the rollouts of counts_test.go, which count instances, and its two caches. Its
 // redis.jsonl has the same values of lineage_test.go, and the large ones of headers_test.go. Their headers have the time of the load.
 //
+// The snapshots and the logs of a12df790 each have the rollouts of past_test.go, which know the past of their services, and its four
+// caches. Its redis.jsonl has the same typed values again. Their headers have no time, and the large ones have the id of their fill.
+//
 // These files are never made anew: a test that fails on them has found a break. A later release adds its own folder.
 // To record its surface.txt:
 //
 //	go test ./cluster_test/releases -run TestSurface -record COMMIT
 //
-// Of 51764f6, surface.txt has only what applications and scripts used, and httpapi tests its routes. The tests of fsm
-// and internal/replica read the backups and folders, too. Only the tests that run a release's programs need git.
+// The surface.txt of a12df790 stands for all earlier releases too. So it also lists their former commands and flags, which its help
+// hides. The tests of fsm and internal/replica read the backups and folders, too. Only the tests that run a release's programs need git.
 package releases

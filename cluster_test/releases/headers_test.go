@@ -11,15 +11,16 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
 
-// The SDK of d2ee4c14 filled the keys large:1 and large_outer:1 twice, and the recording has each first value under former:KEY. Only
-// the values of large_outer have an envelope. Both fills have the same type, so their headers differ only in the number.
+// The SDKs of these releases filled the keys large:1 and large_outer:1 twice, and the recordings have each first value under former:KEY.
+// Both fills have the same type. Those of d2ee4c14 differ only in the number of their headers, and those of a12df790 have ids too.
 func TestInMemory_TellsTheFillsOfAReleaseApartByTheirHeaders(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"large", "large_outer"} {
-		t.Run(name, func(t *testing.T) {
+	for _, recorded := range []string{"d2ee4c14/large", "d2ee4c14/large_outer", "a12df790/large", "a12df790/large_outer"} {
+		t.Run(recorded, func(t *testing.T) {
 			t.Parallel()
+			commit, name, _ := strings.Cut(recorded, "/")
 			server := services.OwnRedis(t)
-			fillRedisAsRecorded(t, "d2ee4c14", server)
+			fillRedisAsRecorded(t, commit, server)
 			cache, err := redisquiesce.NewCache(server.Client, redisquiesce.AnswerWithin(time.Minute), redisquiesce.InMemory(1<<20))
 			must(t, err)
 			defer cache.Close()

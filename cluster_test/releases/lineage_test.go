@@ -46,7 +46,7 @@ var recordedValues = map[string]recordedValue{
 	"partial":      {dependsOn: []string{"leaf:0"}},  // and more leaves than a lineage holds
 }
 
-// valuesRecordedAgain names the values that the SDKs of 78b3b0cc and d2ee4c14 stored too.
+// valuesRecordedAgain names the values that the SDKs of later releases stored too.
 var valuesRecordedAgain = []string{"plain", "absent", "versioned", "coded", "dependent", "outer", "outermost", "outer_absent", "over_bytes"}
 
 var upperCaseCodec = redisquiesce.Codec(
@@ -62,6 +62,7 @@ func TestTyped_ValuesOfEachFormAreHitsUntilADependencyGoes(t *testing.T) {
 	hitsUntilADependencyGoes(t, server, "2d8b1220", slices.Sorted(maps.Keys(recordedValues)))
 	hitsUntilADependencyGoes(t, server, "78b3b0cc", valuesRecordedAgain)
 	hitsUntilADependencyGoes(t, server, "d2ee4c14", valuesRecordedAgain)
+	hitsUntilADependencyGoes(t, server, "a12df790", valuesRecordedAgain)
 }
 
 func hitsUntilADependencyGoes(t *testing.T, server *services.RedisServer, commit string, names []string) {

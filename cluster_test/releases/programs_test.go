@@ -85,7 +85,7 @@ func TestUpgrade_NodeByNodeWhileTheReleasedSDKWorks(t *testing.T) {
 func TestUpgrade_NodeByNodeFromOlderReleases(t *testing.T) {
 	tier.Extra(t)
 	t.Parallel()
-	for _, commit := range []string{"48ad541", "f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487", "2d8b1220", "78b3b0cc"} {
+	for _, commit := range []string{"48ad541", "f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487", "2d8b1220", "78b3b0cc", "d2ee4c14"} {
 		t.Run(commit, func(t *testing.T) { upgradeFrom(t, commit) })
 	}
 }

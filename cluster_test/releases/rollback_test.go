@@ -44,7 +44,7 @@ func TestRollback_StartsNoReconciliationInEitherDirection(t *testing.T) {
 func TestRollback_ToOlderReleasesStartsNoReconciliation(t *testing.T) {
 	tier.Extra(t)
 	t.Parallel()
-	for _, commit := range []string{"f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487", "2d8b1220", "78b3b0cc"} {
+	for _, commit := range []string{"f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487", "2d8b1220", "78b3b0cc", "d2ee4c14"} {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			rollBackTo(t, commit)
