@@ -11,10 +11,17 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-const lookupValuesMax = 500 // parents in one query
+const (
+	lookupValuesMax = 500 // parents in one query
+
+	// writtenRowsMax limits the cascades of a transaction that reach only write-through caches, whose repair destroys nothing. While the
+	// keys of a larger one wait for room in the log, the stream takes no snapshot, so a cascade into an adopted cache would be missed.
+	writtenRowsMax = 50_000
+)
 
 var (
 	errCascadeTooLarge = fmt.Errorf("they are more than %d", keptRowsMax)
+	errRepairIsCheaper = fmt.Errorf("they are more than %d", writtenRowsMax)
 	errParentUnknown   = errors.New("the binary log lacks a column of a foreign key, or has it in a type that cannot be read")
 )
 
@@ -89,7 +96,7 @@ func (s *Stream) cascade(ctx context.Context, parent *watched, changes parentCha
 
 	err := changes.unknown
 	if err == nil {
-		err = s.followCascade(ctx, parent, changes.all)
+		err = s.followCascade(ctx, parent, changes)
 	}
 	s.current.urgent = true // a later stream would have no snapshot from before this transaction
 	if err == nil {
@@ -104,7 +111,7 @@ func (s *Stream) cascade(ctx context.Context, parent *watched, changes parentCha
 	}
 }
 
-func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []change) error {
+func (s *Stream) followCascade(ctx context.Context, parent *watched, changes parentChanges) error {
 	// A snapshot that sees this transaction no longer has the children under their old parent, so their keys would be missed.
 	from := s.past.before(&s.current)
 	if from == nil {
@@ -117,10 +124,17 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes []c
 	}
 
 	s.current.cascades = true
-	w := walk{from: from, into: &s.found, budget: keptRowsMax, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes}}}
+	w := walk{from: from, into: &s.found, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes.all}},
+		budget: keptRowsMax, tooLarge: errCascadeTooLarge}
+	isAdopted := func(name string) bool { return s.request.Mappings[name].Spec().Mode == mapping.Invalidate }
+	if !slices.ContainsFunc(changes.mappings, isAdopted) {
+		w.budget, w.tooLarge = max(0, writtenRowsMax-s.current.writtenRows), errRepairIsCheaper
+		defer func() { s.current.writtenRows = writtenRowsMax - w.budget }()
+	}
+
 	known := len(s.found.keys)
 	if err := w.run(ctx); err != nil {
-		if err != errUntracked && err != errNoIndex { // the next events must not wait for the same failure
+		if err != errUntracked && err != errNoIndex && err != errRepairIsCheaper { // the next events must not wait for the same failure
 			s.past.drop(from)
 		}
 		s.found.keys = s.found.keys[:known] // the reconciliation covers the others
@@ -156,11 +170,13 @@ func (t *watched) addKeys(into *changes, v version, exists bool) {
 // walk finds the changes that follow from those of its first step, as InnoDB has made them. It may find more, because a
 // snapshot also has rows that were deleted or moved since.
 type walk struct {
-	from   *snapshot
-	into   *changes // gets the keys of deleted rows that no step needs, which saves most of the memory of a large cascade
-	steps  []step
-	seen   map[visit]bool // foreign keys may form cycles
-	budget int            // for further rows; negative if there were too many
+	from  *snapshot
+	into  *changes // gets the keys of deleted rows that no step needs, which saves most of the memory of a large cascade
+	steps []step
+	seen  map[visit]bool // foreign keys may form cycles
+
+	budget   int   // for further rows; negative if there were too many
+	tooLarge error // says so
 }
 
 // step has changes of one table.
@@ -235,7 +251,7 @@ func (w *walk) change(ctx context.Context, e *cascadingKey, values []version, be
 			return err
 		}
 		if w.budget < 0 {
-			return errCascadeTooLarge
+			return w.tooLarge
 		}
 	}
 

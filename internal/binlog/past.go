@@ -211,7 +211,10 @@ func (s *snapshot) whyStop(ctx context.Context) error {
 
 	// All statements on a table queue up behind a waiting ALTER TABLE, which is worse than a reconciliation.
 	s.askAfter = now.Add(lockedMax)
-	if s.MayHoldUpDDL(ctx) {
+	switch isHeldUp, err := s.HoldsUpDDL(ctx); {
+	case err != nil:
+		return errUnreadable
+	case isHeldUp:
 		return errDDLWaits
 	}
 	return nil

@@ -27,14 +27,18 @@ func recall(rule *mapping.Mapping) (r recollection) {
 	return r
 }
 
-// after returns the recollection after a statement that has moved no key according to it.
-func (r recollection) after(e effect) recollection {
+// after returns the recollection after a statement that has moved no key according to it. A statement can have misled the stream
+// only about earlier rows, so it needs no excuse if none was decoded.
+func (r recollection) after(e effect, hasDecodedRows bool) recollection {
 	for i, name := range e.moved {
 		if slices.Contains(e.inserted, name) {
 			r.anchors = append(slices.Clip(r.anchors), e.anchors[i])
 		}
 	}
-	r.hasExcused = r.hasExcused || e.reorders || len(e.dropped) > 0
+
+	if hasDecodedRows && (e.reorders || len(e.dropped) > 0) {
+		r.hasExcused = true
+	}
 	return r
 }
 

@@ -27,7 +27,7 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 	next.inserted = slices.Concat(next.inserted, e.inserted)
 	if e.understood && t.keepsPlaces(e) {
 		next.remembered = slices.Concat(t.remembered, e.added)
-		next.recalled = t.recalled.after(e)
+		next.recalled = t.recalled.after(e, t.decoded)
 	}
 
 	for _, m := range t.mappings {

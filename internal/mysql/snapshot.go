@@ -119,11 +119,20 @@ func (s *Snapshot) Find(ctx context.Context, l Lookup, take func([]mapping.Cell)
 	return s.exec(ctx, "ROLLBACK TO SAVEPOINT unlocked")
 }
 
-// MayHoldUpDDL reports whether a session waits to change a table that the snapshot has read, or the server does not respond. Any other read
-// of that table would queue up behind the session, so it tries one. It may be called during Find.
-func (s *Snapshot) MayHoldUpDDL(ctx context.Context) bool {
-	trial := "/*M! SET STATEMENT lock_wait_timeout = 0 FOR */ SELECT 1 FROM " + strings.Join(s.tables, ", ") + " LIMIT 0"
-	return len(s.tables) > 0 && s.account.Each(ctx, trial, nil, func(map[string]string) {}) != nil
+// HoldsUpDDL reports whether a session waits to change a table that the snapshot has read. Any other read of that table would queue up
+// behind the session, so it tries one. It may be called during Find.
+func (s *Snapshot) HoldsUpDDL(ctx context.Context) (bool, error) {
+	if len(s.tables) == 0 {
+		return false, nil
+	}
+
+	// A join can have only 61 tables, but a union has no such limit.
+	trial := "/*M! SET STATEMENT lock_wait_timeout = 0 FOR */ SELECT 1 FROM " + strings.Join(s.tables, " UNION ALL SELECT 1 FROM ") + " LIMIT 0"
+	err := s.account.Each(ctx, trial, nil, func(map[string]string) {})
+	if ErrorNumber(err) == errorLockWait {
+		return true, nil
+	}
+	return false, err
 }
 
 // Find is [Snapshot.Find] for the present rows.

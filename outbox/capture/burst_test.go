@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/tier"
-	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/fsm"
 )
 
 // A row changes after each statement, and the reader describes the table only after the last one.
@@ -31,9 +31,7 @@ func TestDDL_BurstNeedsAReconciliationOnlyIfItCanMisleadTheReader(t *testing.T) 
 		table := fmt.Sprint("t", i)
 		w.exec("CREATE TABLE "+table+" (early INT, id INT PRIMARY KEY, n INT, name VARCHAR(9)) CHARSET utf8mb4", "INSERT INTO "+table+" VALUES (7, 1, 0, 'a')")
 		w.drain()
-		spec := specOf(table)
-		spec.Mode, spec.Columns = mapping.Invalidate, nil
-		w.put(spec)
+		w.put(adoptedSpecOf(table))
 		w.drain()
 		w.log.take()
 
@@ -47,6 +45,31 @@ func TestDDL_BurstNeedsAReconciliationOnlyIfItCanMisleadTheReader(t *testing.T) 
 		} else {
 			w.expectNeeds(table, "table "+table)
 		}
+	}
+}
+
+// The mapping's columns fit the table before the burst and after it, so they cannot show where the dropped column was.
+func TestDDL_ColumnThatComesBackMisleadsANewReaderOnlyAboutEarlierRows(t *testing.T) {
+	t.Parallel()
+	const update = "UPDATE items SET n = n + 1"
+	for name, first := range map[string]string{"no earlier row": "DO 0", "an earlier row": update} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t, "CREATE TABLE items (id INT PRIMARY KEY, n INT, last INT)", "INSERT INTO items VALUES (1, 0, 0)")
+			w.put(specOf("items"))
+			w.follow()
+
+			w.stop()
+			w.exec(first, "ALTER TABLE items DROP last", update, "ALTER TABLE items ADD last INT")
+			w.start()
+			w.expectNeeds("items", "ALTER for table items")
+
+			w.log.View(func(s *fsm.State) {
+				if need, _ := s.NeedOf("items"); need.LostNoRow() != (first != update) {
+					t.Errorf("got the need %+v, want one that has lost no row: %t", need, first != update)
+				}
+			})
+		})
 	}
 }
 

@@ -186,7 +186,7 @@ func TestCascade_WhoseRowsAreUnknownEndsInAReconciliation(t *testing.T) {
 	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 1_000), "UPDATE offers SET shop = 1",
 		"INSERT INTO offers (id, shop) SELECT a.id * 1000 + b.id, 1 FROM offers a, offers b")
 	w.skipIfCascadesAreLogged()
-	w.follow("offers")
+	w.followAdopted("offers")
 	w.exec("DELETE FROM shops WHERE id = 1")
 	if w.mariaDB {
 		w.expect("", "offers", "may have cascaded") // with the race detector, reading a million rows can time out first
@@ -214,6 +214,88 @@ func TestCascade_WhoseRowsAreUnknownEndsInAReconciliation(t *testing.T) {
 	w.expect("")
 	w.start() // it must not read that statement again
 	w.expect("")
+}
+
+func adoptedSpecOf(table string) mapping.Spec {
+	spec := specOf(table)
+	spec.Mode, spec.Columns = mapping.Invalidate, nil
+	return spec
+}
+
+func (w *world) followAdopted(table string) {
+	w.Helper()
+	w.put(adoptedSpecOf(table))
+	w.start()
+	w.expect("", table, "only from now on")
+}
+
+// The log takes nothing for three seconds, which is like the time that a large cascade needs to pass through it.
+func TestCascade_IntoALargeWriteThroughCacheCostsAnAdoptedOneNothing(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 50_001), "UPDATE offers SET shop = 1",
+		"CREATE TABLE guests (id INT PRIMARY KEY)", fill("guests", 2),
+		"CREATE TABLE carts (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES guests (id) ON DELETE CASCADE)", fill("carts", 2),
+		"CREATE PROCEDURE clean_up() BEGIN START TRANSACTION; DELETE FROM shops; DELETE FROM guests WHERE id = 1; COMMIT; END")
+	w.skipIfCascadesAreLogged()
+	w.put(specOf("offers"))
+	w.followAdopted("carts")
+
+	release := w.hold("CALL clean_up()")
+	w.exec("DO SLEEP(2)", "DELETE FROM guests WHERE id = 2", "DO SLEEP(1)")
+	release()
+	w.expect(`carts["1"] carts["2"]`, "offers", "more than 50000")
+}
+
+func TestCascade_IntoAWriteThroughCacheIsLimitedForAWholeTransaction(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 4), fill("offers", 100_001), "UPDATE offers SET shop = 1 + id % 4")
+	w.skipIfCascadesAreLogged()
+	w.follow("offers")
+
+	w.exec("BEGIN", "DELETE FROM shops WHERE id = 3", "DELETE FROM shops WHERE id = 4", "COMMIT")
+	if keys := w.expectNeeds(); len(keys) != 50_000 {
+		t.Errorf("got %d keys, want 50000", len(keys))
+	}
+
+	w.start() // with a new snapshot
+	w.expect("")
+	w.exec("BEGIN", "DELETE FROM shops WHERE id = 1", "DELETE FROM shops WHERE id = 2", "COMMIT")
+	w.expectNeeds("offers", "more than 50000")
+}
+
+func TestCascade_IntoALargeAdoptedCacheNamesEachRow(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 50_001), "UPDATE offers SET shop = 1")
+	w.followAdopted("offers")
+
+	w.exec("DELETE FROM shops WHERE id = 1")
+	if keys := w.expectNeeds(); len(keys) != 50_001 {
+		t.Errorf("got %d keys, want 50001", len(keys))
+	}
+}
+
+// A join can have 61 tables. The lookups take so long that the snapshot must ask whether DDL waits for any of these.
+func TestCascade_IntoMoreTablesThanAJoinHasNeedsNoReconciliation(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := slowWorld(t, shopsTable, fill("shops", 9))
+	w.needMariaDB()
+	const tables = 100
+	for i := range tables {
+		table := fmt.Sprint("offers", i)
+		w.exec(strings.Replace(offersTable, "offers", table, 1), "INSERT INTO "+table+" VALUES (1, 1, 0)")
+		w.put(specOf(table))
+	}
+	w.follow()
+
+	w.latency.Store(int64(10 * time.Millisecond))
+	w.exec("DELETE FROM shops WHERE id = 1")
+	if keys := w.expectNeeds(); len(keys) != tables {
+		t.Errorf("got %d keys, want %d", len(keys), tables)
+	}
 }
 
 func TestCascade_ReaderThatWaitsWithinItKeepsNoLock(t *testing.T) {
