@@ -37,6 +37,6 @@
 //
 //	go test ./cluster_test/releases -run TestSurface -record COMMIT
 //
-// The surface.txt of a12df790 stands for all earlier releases too. So it also lists their former commands and flags, which its help
-// hides. The tests of fsm and internal/replica read the backups and folders, too. Only the tests that run a release's programs need git.
+// Only the last release has a surface.txt, which lacks the names that its manual called deprecated. The tests of fsm and
+// internal/replica read the backups and folders, too. Only the tests that run a release's programs need git.
 package releases

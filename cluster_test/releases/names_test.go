@@ -35,7 +35,6 @@ func (s surface) addGo(t *testing.T, sources string) {
 	for _, packages := range []map[string]*types.Package{
 		compiled(t, sources, "./"+configPackage, "./quiescetest/...", "./client/..."),
 		typeChecked(t, sources, "client/grpcquiesce"),
-		typeChecked(t, sources, "client/quiescetest"),
 	} {
 		for path, p := range packages {
 			if path == configPackage {
