@@ -7,6 +7,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // Orphan is a key without a row, with its value.
@@ -98,4 +99,27 @@ func (c *Comparer) readWithoutRow(ctx context.Context, candidates []*Suspect) ([
 		}
 	}
 	return readings, nil
+}
+
+// readFormerTypes adds their content to the values that have the Redis type of an earlier mapping. Only that shows who has written them.
+func (c *Comparer) readFormerTypes(ctx context.Context, keys []string, values []mapping.Actual) error {
+	var requests []rediscache.KeyRequest
+	var places []int
+	for i, value := range values {
+		if value.Type != c.Mapping.Spec().Encoding.Type() && c.Mapping.MayHaveType(value.Type) {
+			requests = append(requests, rediscache.KeyRequest{Key: keys[i], Type: value.Type})
+			places = append(places, i)
+		}
+	}
+	if len(requests) == 0 {
+		return nil
+	}
+
+	return c.Retry(ctx, func() error {
+		read, err := c.Target.Read(ctx, requests)
+		for i := range read {
+			values[places[i]] = read[i]
+		}
+		return err
+	})
 }

@@ -76,6 +76,9 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 		}
 	}
 	values, err := c.readKeys(ctx, slices.Concat(keys...))
+	if err == nil && c.seeksOrphans {
+		err = c.readFormerTypes(ctx, slices.Concat(keys...), values)
+	}
 	if err != nil {
 		return nil, err
 	}

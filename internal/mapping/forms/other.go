@@ -77,17 +77,18 @@ func IsOwn(m *mapping.Mapping, key string, actual mapping.Actual) bool {
 		return true
 	case spec.NegativeTTLMillis > 0 && string(actual.Value) == "null":
 		return true
-	case actual.Type != spec.Encoding.Type(), !m.MayHaveExpiry(actual.TTLMillis != mapping.NoExpiry):
+	case !m.MayHaveExpiry(actual.TTLMillis != mapping.NoExpiry):
 		return false
 	case m.IsGroup():
-		return true
+		return actual.Type == mapping.TypeString
 	}
 
+	// The key may have the type of an earlier mapping.
 	present := map[string]json.RawMessage{}
 	for _, f := range actual.Fields {
 		present[f.Name] = nil
 	}
-	if spec.Encoding == mapping.JSON && json.Unmarshal(actual.Value, &present) != nil {
+	if actual.Type != mapping.TypeHash && (otherDocument(m, actual.Value) != "" || json.Unmarshal(actual.Value, &present) != nil) {
 		return false
 	}
 
@@ -95,7 +96,7 @@ func IsOwn(m *mapping.Mapping, key string, actual mapping.Actual) bool {
 		_, exists := present[field]
 		return !exists
 	}
-	return !slices.ContainsFunc(m.CertainFields(), isAbsent)
+	return len(present) > 0 && !slices.ContainsFunc(m.CertainFields(), isAbsent)
 }
 
 // otherFields describes the first field of a hash that the mapping would overwrite and that has a foreign format. A column
