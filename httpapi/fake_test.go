@@ -238,9 +238,6 @@ func (m *fakeMappings) Reconciliation(ctx context.Context, record fsm.Mapping, a
 	if record.Name == "blind" && asked.Mode == api.ReconciliationDryRun {
 		return "", "", &InvalidError{Faults: []api.Fault{{Field: "mode", Reason: "the mapping only invalidates"}}}
 	}
-	if asked.Orphans && record.Name != "owner" {
-		return "", "", &InvalidError{Faults: []api.Fault{{Field: "orphans", Reason: "needs owns_prefix"}}}
-	}
 	for _, end := range []struct {
 		field string
 		raw   []json.RawMessage

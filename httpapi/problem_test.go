@@ -199,7 +199,6 @@ func TestErrors_BodiesSayWhatIsWrong(t *testing.T) {
 		{"fill without rewrite", post, "/v1/reconciliations", `{"mapping":"m","fill_missing":true}`, 422, api.CodeInvalid, "body.fill_missing"},
 		{"orphans of a range", post, "/v1/reconciliations", `{"mapping":"owner","orphans":true,"range":{"from":[1]}}`, 422, api.CodeInvalid, "body.orphans"},
 		{"orphans of a sample", post, "/v1/reconciliations", `{"mapping":"owner","orphans":true,"sample":0.5}`, 422, api.CodeInvalid, "body.orphans"},
-		{"orphans of a prefix that is shared", post, "/v1/reconciliations", `{"mapping":"m","orphans":true}`, 422, api.CodeInvalid, "body.orphans"},
 		{"nothing to compare", post, "/v1/reconciliations", `{"mapping":"blind"}`, 422, api.CodeInvalid, "body.mode"},
 		{"range without ends", post, "/v1/reconciliations", `{"mapping":"m","range":{}}`, 422, api.CodeInvalid, "body.range"},
 		{"range of nothing", post, "/v1/reconciliations", `{"mapping":"m","range":{"from":[7],"to":["7"]}}`, 422, api.CodeInvalid, "body.range"},

@@ -43,7 +43,7 @@ type ReconciliationOptions struct {
 	Mode           string               `json:"mode,omitempty" enum:"dry_run,invalidate,rewrite" default:"dry_run" doc:"dry_run reports differences; invalidate deletes their keys; rewrite writes them again"`
 	Range          *ReconciliationRange `json:"range,omitempty" doc:"Compare only rows in this range"`
 	Sample         float64              `json:"sample,omitempty" minimum:"0" maximum:"1" doc:"Share of the rows to compare, drawn at random; 0 and 1 mean all"`
-	Orphans        bool                 `json:"orphans,omitempty" doc:"After the rows, look for keys without a row. Requires owns_prefix or mode invalidate in the mapping, and allows neither range nor sample"`
+	Orphans        bool                 `json:"orphans,omitempty" doc:"After the rows, look for keys without a row. Allows neither range nor sample"`
 	FillMissing    bool                 `json:"fill_missing,omitempty" doc:"Also write absent keys that may be absent. Requires rewrite; they do not count towards the cap"`
 	Cap            *uint64              `json:"cap,omitempty" maximum:"9007199254740991" doc:"Repairs without an approval; default: 1,000, or cap_percent of the rows if that is more"`
 	CapPercent     *uint64              `json:"cap_percent,omitempty" maximum:"100" doc:"Percentage of the rows compared so far; default: 1, or 0 if cap is set"`

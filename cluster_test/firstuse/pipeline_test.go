@@ -111,5 +111,4 @@ func TestPipeline_ExportKeepsSchedules(t *testing.T) {
 	}
 	u.want(`echo 'caches: {orders: {schedule: "@daily"}}' | quiesce apply -f - --yes`, 0, "1 to change")
 	u.want("quiesce reconciliation schedule show orders", 0, "@daily")
-	u.want(`echo 'caches: {orders: {owns_prefix: false, schedule: {cron: "@daily", orphans: true}}}' | quiesce diff -f -`, 64, "owns_prefix")
 }

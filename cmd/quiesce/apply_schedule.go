@@ -32,10 +32,7 @@ func (p *filePlan) planSchedule(c *change, declared *api.PutSchedule) {
 	c.cache.plan.Schedules = false // it replaces the usual one
 	spec := c.cache.spec
 	needsValues := declared.Mode != api.ReconciliationInvalidate && !declared.Orphans
-	switch {
-	case declared.Orphans && !spec.OwnsPrefix && spec.Mode != mapping.Invalidate:
-		p.fault(c.place, usage("its schedule looks for orphans; if no other program has such keys, add owns_prefix: true"))
-	case needsValues && !spec.HasValues():
+	if needsValues && !spec.HasValues() {
 		p.fault(c.place, usage("Quiesce cannot compare the values of this cache, so its schedule needs mode: invalidate"))
 	}
 	was := "none"

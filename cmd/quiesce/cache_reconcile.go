@@ -70,7 +70,7 @@ func (f *reconciliationFlags) addScope(cmd *cobra.Command) {
 	flags.StringVar(&f.from, "from", "", "first primary key to compare; its parts separated by commas, or a JSON array")
 	flags.StringVar(&f.to, "to", "", "primary key to stop before")
 	flags.Float64Var(&f.sample, "sample", 0, "compare only this share of the rows, chosen at random, such as 0.01")
-	flags.BoolVar(&f.orphans, "orphans", false, "also look for orphan keys; the mapping must own its prefix")
+	flags.BoolVar(&f.orphans, "orphans", false, "also look for keys without a row")
 	flags.Uint64Var(&f.rate, "rate", 0, "maximum rows per second (default as many as the load allows)")
 }
 

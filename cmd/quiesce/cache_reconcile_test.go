@@ -310,7 +310,6 @@ func TestReconcileOnce_SaysWhatIsWrong(t *testing.T) {
 		{[]string{}, exitUsage, "needs -f"},
 		{[]string{"-f", d.file("colour: red\n")}, exitUsage, "colour"},
 		{[]string{"-f", d.file("key_columns: [name]\n")}, exitUsage, "cannot be used"},
-		{[]string{"-f", file, "--orphans"}, exitUsage, "owns_prefix"},
 		{[]string{"-f", file, "--sample", "2"}, exitUsage, "--sample"},
 		{[]string{"-f", file, "--from", "x"}, exitUsage, "--from"},
 		{[]string{"-f", file, "--mysql", "u:s3cret@tcp(127.0.0.1:1)/shop"}, exitUnavailable, "MySQL cannot be reached"},

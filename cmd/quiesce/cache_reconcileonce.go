@@ -345,8 +345,6 @@ func (p *onceServers) options(asked onceAsked) (fsm.ReconciliationOptions, error
 	switch {
 	case asked.sample < 0 || asked.sample > 1 || asked.sample > 0 && out.SamplePPM == 0:
 		return out, usage("--sample must be a share of the rows, such as 0.01")
-	case asked.orphans && !p.spec.OwnsPrefix:
-		return out, usage("--orphans needs owns_prefix: true in the mapping: otherwise similar keys may belong to something else")
 	case asked.orphans && (asked.from != "" || asked.to != "" || asked.sample > 0 && asked.sample < 1):
 		return out, usage("--orphans cannot be used with --from, --to or --sample")
 	case !p.rule.NeedsRow() && p.rule.Compared() == nil && !asked.orphans:

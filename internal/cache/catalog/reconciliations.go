@@ -23,10 +23,7 @@ func (m Mappings) Reconciliation(_ context.Context, record fsm.Mapping, asked Re
 	if err != nil {
 		return "", "", err
 	}
-	switch spec := rule.Spec(); {
-	case asked.Orphans && !spec.OwnsPrefix && spec.Mode != mapping.Invalidate:
-		return "", "", fieldFault("orphans", "the mapping does not set owns_prefix: keys that look like its own may belong to other programs")
-	case !rule.NeedsRow() && rule.Compared() == nil && asked.Mode != api.ReconciliationInvalidate && !asked.Orphans:
+	if !rule.NeedsRow() && rule.Compared() == nil && asked.Mode != api.ReconciliationInvalidate && !asked.Orphans {
 		return "", "", fieldFault("mode", "Quiesce cannot read the values of this cache, so there is nothing to compare. To remove its keys gradually, run: quiesce cache repair "+record.Name)
 	}
 	if from, err = cursorOf(rule, "range.from", asked.From); err != nil {
