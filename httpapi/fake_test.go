@@ -233,7 +233,7 @@ func (m *fakeMappings) Look(_ context.Context, _ fsm.Mapping, key string) (api.K
 	return api.KeyCheck{Row: &api.KeyRow{PK: parts(key), Values: map[string]*string{}}, Keys: []api.CachedKey{{Key: "k", Verdict: verdict, Type: "string", TTLMs: -1}}}, nil
 }
 
-// Reconciliation refuses to compare the mapping blind, and refuses a search for orphan keys in any mapping but owner.
+// Reconciliation refuses to compare the mapping blind.
 func (m *fakeMappings) Reconciliation(ctx context.Context, record fsm.Mapping, asked ReconciliationAsked) (from, to string, err error) {
 	if record.Name == "blind" && asked.Mode == api.ReconciliationDryRun {
 		return "", "", &InvalidError{Faults: []api.Fault{{Field: "mode", Reason: "the mapping only invalidates"}}}
