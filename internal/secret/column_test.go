@@ -21,8 +21,10 @@ func TestIsColumn_FindsSecretsInEverySpellingAndSparesTheirTwins(t *testing.T) {
 		"run together": {"refreshtoken passwordhash APIKEY userpass secretkey pwdhash passwd",
 			"tokencount apikeyid PASSWORDCHANGEDAT issecret passwordless"},
 		"plurals and digits": {"tokens api_keys secrets password2 token_1 oauth2token passwordmd5 pwd1", "address2 token_count2"},
-		"facts":              {"password_android token_wechat", "password_changed_at token_count api_key_id is_secret secret_name otp_enabled"},
-		"other words":        {"pass pw salt", "passenger passport compass bypass tokenizer secretary basalt footprint keyboard author_key"},
+		"unusual endings": {"passw user_passw passwrd passwordplain passwordbcrypt secretkeybase secretpin clientsecretstring",
+			"secretariat secretid passwordcount passwordlength"},
+		"facts":       {"password_android token_wechat", "password_changed_at token_count api_key_id is_secret secret_name otp_enabled"},
+		"other words": {"pass pw salt", "passenger passport compass bypass tokenizer secretary basalt footprint keyboard author_key"},
 	} {
 		for name := range strings.FieldsSeq(c.secret) {
 			if !IsColumn(name) {

@@ -184,12 +184,11 @@ func (t valueTable) isKey(c mapping.Column) bool {
 	return c.KeyPart > 0 || slices.Contains(t.keys, c.Name)
 }
 
-// looksSecret reports whether a column has the name of a secret, and a type that can hold one. Keys and foreign keys are no secrets.
+// looksSecret reports whether a column has the name of a secret, and a type that can hold one. Keys stay in any case.
 func (t valueTable) looksSecret(c mapping.Column) bool {
 	isFreeText := c.Collation != "" && c.Base() != "enum" && c.Base() != "set"
 	canHoldSecret := isFreeText || c.Kind == mapping.KindBinary || c.Kind == mapping.KindJSON || c.Base() == "uuid"
-	isReference := slices.ContainsFunc(t.ForeignKeys, func(k api.ForeignKey) bool { return k.On[c.Name] != "" })
-	return canHoldSecret && !t.isKey(c) && !isReference && secret.IsColumn(c.Name)
+	return canHoldSecret && !t.isKey(c) && secret.IsColumn(c.Name)
 }
 
 // hasFloat leaves out an embedded table that is spelled out, because exports have such tables without a codec.

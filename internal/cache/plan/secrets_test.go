@@ -86,7 +86,7 @@ func TestSecret_NeedsATypeThatCanHoldOneAndIsNoKey(t *testing.T) {
 		{Name: "token", Type: "datetime"}:                                false,
 		{Name: "token", Type: "enum('a','b')", Collation: collation}:     false,
 		{Name: "token", Type: varchar, Collation: collation, KeyPart: 1}: false,
-		{Name: "card_token", Type: varchar, Collation: collation}:        false,
+		{Name: "card_token", Type: varchar, Collation: collation}:        true,
 	} {
 		if got := table.looksSecret(columnOf(c)); got != want {
 			t.Errorf("%+v looks secret: %t, want %t", c, got, want)
