@@ -155,18 +155,27 @@ func (s *Server) approveReconciliation() operation[api.ApproveReconciliation, no
 // approvalOf returns the command for a person's answer to a reconciliation.
 func (s *Server) approvalOf(id uint64, answer api.ApproveReconciliation) (fsm.Command, error) {
 	var asking fsm.Reconciliation
-	s.view(func(v view) { asking, _ = v.Reconciliation(id) })
+	var record fsm.Mapping
+	s.view(func(v view) {
+		asking, _ = v.Reconciliation(id)
+		record, _ = v.Mapping(asking.Mapping)
+	})
+	aboutOrphans := asking.ApprovalFor == fsm.ApproveOrphans
+	isAdopted := mapping.SpecOf(record.Spec).Mode == mapping.Invalidate
 
 	switch {
 	case answer.Keep && answer.Limit > 0:
 		return nil, invalid("body.limit", "cannot be combined with keep, which deletes nothing")
-	case asking.ApprovalFor == fsm.ApproveOrphans:
+	case answer.Keep && aboutOrphans && !isAdopted:
+		return nil, invalid("body.keep", "is only for an adopted cache, because the spot checks of this one would ask again at once; "+
+			"name the keys with quiesce cache add "+asking.Mapping+" --keep PATTERN")
+	case aboutOrphans:
 		// The largest limit stands for the approval that the leader gives itself.
 		waiting := asking.Keys.Orphan - asking.Keys.Removed
 		answer.Limit = min(cmp.Or(answer.Limit, waiting), fsm.TokenMax-1)
 	}
 	return fsm.ApproveReconciliation{ID: id, Limit: answer.Limit, Keep: answer.Keep, WallMs: wallMs(), Queue: true,
-		MayBeLate: asking.Routine && asking.Mode != fsm.ReconciliationInvalidate && !answer.Keep}, nil
+		MayBeLate: asking.Routine && !isAdopted && !answer.Keep}, nil
 }
 
 type reconciliationListing struct {

@@ -61,10 +61,10 @@ func (a *approval) spend(key string, isOwn bool) bool {
 func (a *approval) isNewcomer(key string) bool { return a.listed.isComplete && !a.listed.keys.has(key) }
 
 // needsNoPerson reports whether the leader approves the removal of the values that it has written itself. It does so if ordinary writes
-// have deleted their rows, or if only a few deletions were missed.
+// have deleted their rows, or if only a few deletions were missed and explain all the keys.
 func (k *keyPhase) needsNoPerson(waiting uint64) bool {
 	record, err := k.mappingRecord()
-	if err != nil || k.isAdopted() || k.approval.isLeaders || k.question.foreign >= waiting {
+	if err != nil || k.isAdopted() || k.approval.isLeaders {
 		return false
 	}
 
@@ -74,7 +74,7 @@ func (k *keyPhase) needsNoPerson(waiting uint64) bool {
 		// This holds even if the cause has come again since. Otherwise frequent cascades would keep every scan from removing what it has found.
 		return need.Routine
 	}
-	return k.logged.Removals == 0 && k.logged.Cause != fsm.CauseFill && health.MissedFewDeletions(k.logged, record)
+	return k.logged.Removals == 0 && k.question.written == waiting && health.MissedFewDeletions(k.logged, record)
 }
 
 // approveItself logs the question and its answer in one entry, so that nobody is alerted.

@@ -47,13 +47,23 @@ func (k *keyPhase) countWritten(part *keyPart, s *compare.Suspect, seen *compare
 	switch {
 	case k.mayAsk() && !found.isApproved:
 		k.askAbout(s, seen)
-		if !isOwn {
-			k.question.foreign++
+		if isOwn && found.written {
+			k.question.written++
 		}
 	case !found.isApproved, k.approval.isLeaders && k.samples < fsm.SamplesMax/2: // a question about the other keys needs examples too
 		found.sample = k.exampleKey(s, seen)
 	}
 
 	part.counts.Orphan++
+	if found.isApproved && k.hasOtherData(seen.Siblings) { // an event would delete that too
+		part.counts.Removed++
+		k.due = append(k.due, s.Key)
+		return
+	}
 	part.found = append(part.found, found)
+}
+
+// hasOtherData reports whether one of some keys without a row is not the cache's own.
+func (k *keyPhase) hasOtherData(keys []compare.Orphan) bool {
+	return slices.ContainsFunc(keys, func(x compare.Orphan) bool { return orphan.Classify(k.mapping, x.Key, x.Value) != orphan.Owned })
 }

@@ -78,7 +78,7 @@ type ReconciliationStarted struct {
 // ApproveReconciliation continues a reconciliation that awaits approval.
 type ApproveReconciliation struct {
 	Limit uint64 `json:"limit,omitempty" maximum:"9007199254740991" doc:"Total number of repairs, or of orphan keys that may be removed. 0: as many again, or all that were found"`
-	Keep  bool   `json:"keep,omitempty" doc:"The keys without a row are not cached rows. They stay, and the reconciliation ends"`
+	Keep  bool   `json:"keep,omitempty" doc:"The keys without a row are not cached rows. They stay, and the reconciliation ends. Only for an adopted cache"`
 }
 
 // Reconciliation is a reconciliation run.

@@ -121,3 +121,24 @@ func TestOtherData_OnlyACacheThatRecognizesItsValuesOwnsItsPrefixByDefault(t *te
 	u.Must(t, "quiesce cache add objects --mode invalidate")
 	owns("objects", "0")
 }
+
+func TestOtherData_StaysBesideGroupsAndUnderASecondTemplate(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.exec("CREATE TABLE shop.lines (id INT PRIMARY KEY, cart INT NOT NULL, item TEXT, KEY (cart)); INSERT INTO shop.lines VALUES (1, 5, 'lamp')")
+	u.withNode("")
+	u.Must(t, `echo '{key: "lines:{cart}", key_columns: [cart], group: {order_by: [id]}}' | quiesce cache add lines -f -`)
+	u.Must(t, `echo '{keys: ["order:{id}", "draft:{id}"], keep: ["draft:*"]}' | quiesce cache add orders -f -`)
+	u.hasKeys(3, "lines:5", "order:1", "draft:1")
+
+	// While deliveries and repairs are paused, nothing overwrites the draft before its row is gone.
+	u.Must(t, "quiesce outbox pause --mapping orders")
+	u.exec("TRUNCATE shop.lines; TRUNCATE shop.orders")
+	u.redis.Do("SET", "draft:1", "a draft")
+	u.Must(t, "quiesce outbox resume --mapping orders")
+
+	u.await("quiesce cache wait", 0)
+	u.hasKeys(0, "lines:5", "order:1")
+	u.hasKeys(1, "draft:1")
+}

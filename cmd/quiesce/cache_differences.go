@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -110,7 +111,9 @@ func writeChoices(w io.Writer, p api.Reconciliation) {
 	switch {
 	case p.ApprovalFor == api.ApproveOrphans:
 		fmt.Fprintf(w, "\nTo delete these keys, which cannot be undone: quiesce reconciliation approve %d\n", p.ID)
-		fmt.Fprintf(w, "To keep them all this time: quiesce reconciliation keep %d\n", p.ID)
+		if explain.MayKeepOrphans(p) {
+			fmt.Fprintf(w, "To keep them all this time: quiesce reconciliation keep %d\n", p.ID)
+		}
 		fmt.Fprintf(w, "To protect some for good: quiesce cache add %s --keep PATTERN\n", plain(p.Mapping))
 	case p.State == api.ReconciliationAwaitingApproval:
 		fmt.Fprintf(w, "\nTo repair more keys like these: quiesce reconciliation approve %d\n", p.ID)

@@ -10,7 +10,7 @@ func (c *cli) reconcileKeep() *cobra.Command {
 	return &cobra.Command{
 		Use:   "keep ID",
 		Short: "Keep the keys without a row that a repair asks to delete",
-		Long: `Use this when a repair asks to delete keys that are not cached rows, but counters,
+		Long: `Use this when the repair of an adopted cache asks to delete keys that are not cached rows, but counters,
 locks or other data. They stay, the repair ends, and barriers pass again. quiesce reconciliation differences ID lists them.
 
 The decision holds for this repair, and for all keys that it has asked about. To protect keys for good, or only some of

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -498,7 +499,7 @@ func (c *cli) concludeReconciliation(r reconciliationReport, cache string) error
 func reconciliationVerdict(p api.Reconciliation, cache string) error {
 	found := foundIn(p)
 	switch {
-	case p.ApprovalFor == api.ApproveOrphans:
+	case explain.MayKeepOrphans(p):
 		return advise(&exitError{exitDivergent, fmt.Errorf("reconciliation %d awaits approval: %s", p.ID, p.Reason)},
 			"look at the keys with quiesce reconciliation differences %d --all; then quiesce reconciliation approve %[1]d deletes them, "+
 				"and quiesce reconciliation keep %[1]d keeps them", p.ID)

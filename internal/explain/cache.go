@@ -255,3 +255,8 @@ func Reconciliation(p api.Reconciliation) api.Why {
 	w.Children = []api.Why{cause}
 	return w
 }
+
+// MayKeepOrphans reports whether a reconciliation asks about keys without a row in the way that the repair of an adopted cache does.
+func MayKeepOrphans(p api.Reconciliation) bool {
+	return p.ApprovalFor == api.ApproveOrphans && p.Mode == api.ReconciliationInvalidate
+}

@@ -25,7 +25,7 @@ func (m *Mapping) withResidue(r *Residue) *Mapping {
 // Fields returns the names of the members or fields that Quiesce may have written into the mapping's keys.
 func (m *Mapping) Fields() []string {
 	fields := slices.Clone(m.formerFields)
-	for _, c := range m.spec.Columns {
+	for _, c := range m.objects().spec.Columns {
 		fields = append(fields, c.Field())
 	}
 	return fields
@@ -33,14 +33,22 @@ func (m *Mapping) Fields() []string {
 
 // CertainFields returns the names of the columns' members or fields that each value of Quiesce's has, whichever mapping wrote it.
 func (m *Mapping) CertainFields() (fields []string) {
-	for i, column := range m.Selected() {
-		name := m.spec.Columns[i].Field()
+	for i, column := range m.objects().Selected() {
+		name := m.objects().spec.Columns[i].Field()
 		mayBeLeftOut := m.spec.Encoding == Hash && column.Nullable
 		if !mayBeLeftOut && !slices.Contains(m.addedFields, name) {
 			fields = append(fields, name)
 		}
 	}
 	return fields
+}
+
+// objects returns the mapping whose columns the objects in a value have. The value of a group is an array of its rows.
+func (m *Mapping) objects() *Mapping {
+	if m.IsGroup() && m.spec.Encoding == JSON && len(m.lists) > 0 {
+		return m.lists[0].Rows
+	}
+	return m
 }
 
 // MayHaveExpiry reports whether Quiesce may have written a value of the mapping with an expiry, or for false without one.

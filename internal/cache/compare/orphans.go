@@ -16,6 +16,16 @@ type Orphan struct {
 	Value mapping.Actual
 }
 
+// existing pairs keys with their values, and leaves out the absent ones.
+func existing(keys []string, values []mapping.Actual) (found []Orphan) {
+	for i, value := range values {
+		if value.Type != mapping.TypeNone {
+			found = append(found, Orphan{Key: keys[i], Value: value})
+		}
+	}
+	return found
+}
+
 // OrphansAmong returns those of some keys that exist, have no row, and may belong to the cache. It waits for no confirmation, so a row
 // may just have been deleted.
 func (c *Comparer) OrphansAmong(ctx context.Context, keys []string) (found []Orphan, err error) {

@@ -32,6 +32,8 @@ type Reading struct {
 	changes
 	relay relayState
 	read  uint64 // the last token when the relay was first seen to be done: fan-outs up to it may explain a difference
+
+	Siblings []Orphan // of a key without a row in a cache that Quiesce writes: the keys of its other templates
 }
 
 // changes describes the changes of a row since some revision of the state.
@@ -73,6 +75,8 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 		keys[i] = []string{s.Key}
 		if s.Key == "" {
 			keys[i] = c.Mapping.Keys(s.Tuple)
+		} else if c.Mapping.Whole().NeedsRow() {
+			keys[i] = append(keys[i], slices.DeleteFunc(c.Mapping.Keys(s.Tuple), func(key string) bool { return key == s.Key })...)
 		}
 	}
 	values, err := c.readKeys(ctx, slices.Concat(keys...))
@@ -107,7 +111,8 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 		case s.Key != "":
 			r.steady = true
 			r.refuted = !c.IsOrphan(s.Key, first) || !c.IsOrphan(s.Key, r.Row)
-			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i], own)
+			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i][:1], own[:1])
+			r.Siblings = existing(keys[i][1:], own[1:])
 			mayBeStale := r.Fate == orphan.Ask || (r.Fate == orphan.Report && c.valuesChanged)
 			if mayBeStale && c.isDelivered(s.Key, r.Row) { // it only lacks the row's accents, so it is a cache
 				r.markForDeletion()

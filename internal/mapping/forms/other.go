@@ -36,7 +36,7 @@ func Other(m *mapping.Mapping, tuple []string, row *mapping.Row, actual mapping.
 		return what
 	}
 	if spec.Encoding == mapping.JSON {
-		if what := otherDocument(m, actual.Value); what != "" {
+		if _, what := objectsOfDocument(m, actual.Value); what != "" {
 			return what
 		}
 	}
@@ -79,24 +79,31 @@ func IsOwn(m *mapping.Mapping, key string, actual mapping.Actual) bool {
 		return true
 	case !m.MayHaveExpiry(actual.TTLMillis != mapping.NoExpiry):
 		return false
-	case m.IsGroup():
-		return actual.Type == mapping.TypeString
+	case actual.Type == mapping.TypeHash:
+		return isOwnHash(m, actual.Fields)
 	}
 
-	// The key may have the type of an earlier mapping.
-	present := map[string]json.RawMessage{}
-	for _, f := range actual.Fields {
-		present[f.Name] = nil
+	// The key may have the type of an earlier mapping, whose content Wrote does not examine.
+	objects, whyNot := objectsOfDocument(m, actual.Value)
+	lacksField := func(object map[string]json.RawMessage) bool {
+		return slices.ContainsFunc(m.CertainFields(), func(field string) bool { return object[field] == nil })
 	}
-	if actual.Type != mapping.TypeHash && (otherDocument(m, actual.Value) != "" || json.Unmarshal(actual.Value, &present) != nil) {
-		return false
-	}
+	return whyNot == "" && len(objects) > 0 && !slices.ContainsFunc(objects, lacksField)
+}
 
-	isAbsent := func(field string) bool {
-		_, exists := present[field]
-		return !exists
+// isOwnHash allows for fields that other programs have added. But a cart has such fields too, beside nothing but the id of its user.
+func isOwnHash(m *mapping.Mapping, fields []mapping.Field) bool {
+	own, lacking := m.Fields(), m.CertainFields()
+	var owned, foreign int
+	for _, f := range fields {
+		lacking = slices.DeleteFunc(lacking, func(name string) bool { return name == f.Name })
+		if slices.Contains(own, f.Name) {
+			owned++
+		} else {
+			foreign++
+		}
 	}
-	return len(present) > 0 && !slices.ContainsFunc(m.CertainFields(), isAbsent)
+	return len(lacking) == 0 && owned > 0 && (foreign == 0 || owned > len(m.KeyColumns()))
 }
 
 // otherFields describes the first field of a hash that the mapping would overwrite and that has a foreign format. A column
@@ -133,15 +140,14 @@ func otherKinds(written, held []byte) string {
 	return ""
 }
 
-// otherDocument compares a string with the shape of the mapping's JSON. Readers do not mind members that they do not know,
-// so the string may lack some.
-func otherDocument(m *mapping.Mapping, held []byte) string {
+// objectsOfDocument returns the objects in a string, or how it differs from the shape of the mapping's JSON. Readers do not mind
+// members that they do not know, so the string may lack some.
+func objectsOfDocument(m *mapping.Mapping, held []byte) (objects []map[string]json.RawMessage, whyNot string) {
 	spec := m.Spec()
 	if spec.NegativeTTLMillis > 0 && string(bytes.TrimSpace(held)) == "null" {
-		return ""
+		return nil, ""
 	}
 
-	var objects []map[string]json.RawMessage
 	shape := "array of objects"
 	if spec.Group == nil {
 		held, shape = slices.Concat([]byte("["), held, []byte("]")), "object"
@@ -149,7 +155,7 @@ func otherDocument(m *mapping.Mapping, held []byte) string {
 	err := json.Unmarshal(held, &objects)
 	isOneObject := len(objects) == 1 && objects[0] != nil
 	if err != nil || (spec.Group == nil && !isOneObject) {
-		return "a value that is not a JSON " + shape
+		return nil, "a value that is not a JSON " + shape
 	}
 
 	written := map[string]bool{}
@@ -163,9 +169,9 @@ func otherDocument(m *mapping.Mapping, held []byte) string {
 	for _, object := range objects {
 		for _, name := range slices.Sorted(maps.Keys(object)) {
 			if !written[name] {
-				return fmt.Sprintf("JSON with the member %.60q, which this cache would not write", name)
+				return nil, fmt.Sprintf("JSON with the member %.60q, which this cache would not write", name)
 			}
 		}
 	}
-	return ""
+	return objects, ""
 }
