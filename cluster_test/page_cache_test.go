@@ -149,6 +149,21 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 		return nil
 	})
 	v.sees(v.open("row?name=products&pk=2", ""), 200, "not compared")
+
+	// A key without a row may be a draft, so only a confirmed deletion removes it.
+	const draft = "<b>product:88"
+	cache.Do("SET", draft, "a draft")
+	v.sees(v.open("row?name=products&pk=88", ""), 200, "Delete the keys…", `action="confirm"`, "!Fix it")
+	v.open("do", "do=fix&on=products&pk=88")
+	v.sees(v.open("row?name=products&pk=88", ""), 200, "None in the last", "!has waited")
+	v.sees(v.open("confirm?do=delete-keys&on=products&pk=88", ""), 200, "such as a draft", `name="pk" value="88"`)
+	v.sees(v.open("do", "do=delete-keys&on=products&pk=88"), 200, "The keys are being deleted.")
+	harness.Eventually(t, time.Minute, "the deletion", func() error {
+		if cache.Client.Exists(t.Context(), draft).Val() > 0 {
+			return fmt.Errorf("Redis still has %s", draft)
+		}
+		return nil
+	})
 }
 
 func TestPage_WorksBehindAProxyThatAddsAPrefix(t *testing.T) {
