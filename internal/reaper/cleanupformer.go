@@ -57,7 +57,8 @@ func (c *cleanup) formerlyWritten(ctx context.Context, sweep Sweep, keys []strin
 func ownValues(ctx context.Context, sweep Sweep, rule *mapping.Mapping, keys []string) (own []string, err error) {
 	var requests []rediscache.KeyRequest
 	for _, key := range keys {
-		if _, fits := rule.Parse(key); fits {
+		isKept := !rule.Spec().RecognizesOwnValues() && rule.Spec().Keeps(key) // any value may then be other data
+		if _, fits := rule.Parse(key); fits && !isKept {
 			requests = append(requests, rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()})
 		}
 	}

@@ -23,8 +23,9 @@ func TestIsColumn_FindsSecretsInEverySpellingAndSparesTheirTwins(t *testing.T) {
 		"plurals and digits": {"tokens api_keys secrets password2 token_1 oauth2token passwordmd5 pwd1", "address2 token_count2"},
 		"unusual endings": {"passw user_passw passwrd passwordplain passwordbcrypt secretkeybase secretpin clientsecretstring",
 			"secretariat secretid passwordcount passwordlength"},
-		"facts":       {"password_android token_wechat", "password_changed_at token_count api_key_id is_secret secret_name otp_enabled"},
-		"other words": {"pass pw salt", "passenger passport compass bypass tokenizer secretary basalt footprint keyboard author_key"},
+		"abbreviations": {"privkey priv_key pswd psw pword tokenstring otpseed mfa_seed hmac_key master_key pin_hash", "seed pin privacy"},
+		"facts":         {"password_android token_wechat", "password_changed_at token_count api_key_id is_secret secret_name otp_enabled"},
+		"other words":   {"pass pw salt", "passenger passport compass bypass tokenizer secretary basalt footprint keyboard author_key"},
 	} {
 		for name := range strings.FieldsSeq(c.secret) {
 			if !IsColumn(name) {

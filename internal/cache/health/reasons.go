@@ -22,7 +22,7 @@ const (
 	lookedWithin = time.Minute     // how long a cache stays in step while its spot checks cannot look
 
 	notOwned = "Quiesce removes such keys only if you confirm that no other program uses them, " +
-		"and then approve their removal with quiesce reconciliation approve"
+		"and then approve their removal with quiesce reconciliation approve. If they are other data, name them with quiesce cache add NAME --keep PATTERN"
 	neverCompared = "it has not been compared with its table since its mapping was created or changed"
 	spottedWrong  = "a spot check has found keys that differ from the table"
 )

@@ -138,6 +138,7 @@ func TestClassify_CacheThatQuiesceWritesOwnsOnlyItsOwnValues(t *testing.T) {
 		"a draft without the cache's expiry":       {objects + owns + expires, text(row, mapping.NoExpiry), Unknown},
 		"its own hash with a NULL":                 {hashes + owns, hash("id", "name"), Owned},
 		"its own hash with a further field":        {hashes + owns, hash("id", "name", "views"), Owned},
+		"its own hash without the id":              {`,"mode":"write_through","encoding":"hash","columns":[{"name":"city"}]` + owns, hash("city", "views"), Owned},
 		"a cart in a hash":                         {hashes + owns, hash("id", "items"), Unknown},
 		"a text of a declared owner in PHP's form": {texts + owns, text(`a:1:{s:1:"a";i:1;}`, mapping.NoExpiry), Owned},
 		"a cart beside nullable columns":           {`,"mode":"write_through","encoding":"hash","columns":[{"name":"id"},{"name":"city"}]` + owns, hash("id", "items"), Unknown},

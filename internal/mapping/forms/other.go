@@ -93,17 +93,23 @@ func IsOwn(m *mapping.Mapping, key string, actual mapping.Actual) bool {
 
 // isOwnHash allows for fields that other programs have added. But a cart has such fields too, beside nothing but the id of its user.
 func isOwnHash(m *mapping.Mapping, fields []mapping.Field) bool {
-	own, lacking := m.Fields(), m.CertainFields()
-	var owned, foreign int
-	for _, f := range fields {
-		lacking = slices.DeleteFunc(lacking, func(name string) bool { return name == f.Name })
-		if slices.Contains(own, f.Name) {
-			owned++
-		} else {
-			foreign++
+	var idFields []string
+	for i, column := range m.Selected() {
+		isInKey := slices.ContainsFunc(m.KeyColumns(), func(c mapping.Column) bool { return c.Name == column.Name })
+		if isInKey || column.KeyPart > 0 {
+			idFields = append(idFields, m.Spec().Columns[i].Field())
 		}
 	}
-	return len(lacking) == 0 && owned > 0 && (foreign == 0 || owned > len(m.KeyColumns()))
+
+	own, lacking := m.Fields(), m.CertainFields()
+	var hasData, hasForeign bool
+	for _, f := range fields {
+		lacking = slices.DeleteFunc(lacking, func(name string) bool { return name == f.Name })
+		isOwn := slices.Contains(own, f.Name)
+		hasData = hasData || (isOwn && !slices.Contains(idFields, f.Name))
+		hasForeign = hasForeign || !isOwn
+	}
+	return len(fields) > 0 && len(lacking) == 0 && (hasData || !hasForeign)
 }
 
 // otherFields describes the first field of a hash that the mapping would overwrite and that has a foreign format. A column
