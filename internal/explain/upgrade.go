@@ -48,7 +48,7 @@ var unusedBelow = [...][]string{
 		"A process that has died can become available while its lease lasts.",
 		"The leader has to estimate which transactions a draining instance has given up.",
 		"An adopted cache stops if a migration drops a column of its keys, changes its primary key, or changes whether its keys ignore case.",
-		"The repair after any migration may delete keys without a row that expire and look like cached rows.",
+		"The repair after any migration may ask about keys without a row.",
 		"After TRUNCATE or DROP PARTITION, a write-through cache can wait for an approval.",
 		"The leader does not check again whether the findings of a reconciliation still hold.",
 	},
@@ -64,6 +64,9 @@ var unusedBelow = [...][]string{
 		"A new leader does not notice that the outbox table was dropped before it began to lead.",
 		"A host that is down keeps a rollout with a canary from restarting any other instance.",
 		"With --release, a retry does not restart an instance that has the release and is not ready.",
+	},
+	11: {
+		"A write-through cache that gains a column, or gains or loses its TTL, can ask before it deletes its earlier values of deleted rows.",
 	},
 }
 
