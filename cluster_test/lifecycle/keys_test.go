@@ -184,7 +184,7 @@ func TestCacheAdd_TakesListsWithKeysOfEveryType(t *testing.T) {
 				"CREATE TABLE visits (id INT(3) ZEROFILL PRIMARY KEY, "+key+", FOREIGN KEY (kind, at) REFERENCES @ (kind, at) ON DELETE CASCADE)",
 				"INSERT INTO @ (kind) VALUES ('z'), ('a')", "INSERT INTO visits (id, kind) VALUES (1, 'z'), (2, 'a')")
 			s.quiesce("cache add @ --embed visits", 0, "2 of 2 are in the cache")
-			group := "table: visits\nkey: k:{kind}\ncolumns: id\nencoding: set\ngroup: {}"
+			group := "table: visits\nkey: k:{kind}\ncolumns: id\nencoding: set\ngroup: {}\nowns_prefix: true"
 			s.quiesce("cache add kinds -f - <<EOF\n"+group+"\nEOF", 0, "2 of 2 are in the cache")
 			s.deliver("INSERT INTO visits (id, kind) VALUES (3, 'a')", "DELETE FROM @ WHERE kind = 'z'")
 			s.quiesce("cache wait kinds", 0)
