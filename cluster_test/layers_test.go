@@ -65,7 +65,6 @@ var house = map[string]room{
 	"internal/text":    {silent: true},
 	"internal/explain": {silent: true, own: []string{"client/api", "internal/text"}},
 	"internal/secret":  {silent: true, own: []string{"internal/text"}},
-	"internal/feature": {silent: true},
 	"internal/access":  {silent: true},
 
 	// Layer 1. The interfaces of raft are implemented here: the state machine in replica, the stores in replica/store,
@@ -286,7 +285,6 @@ func misplaced(p listed) []string {
 		own, isOwn := strings.CutPrefix(path, module)
 		standard := !strings.Contains(strings.Split(path, "/")[0], ".")
 		switch {
-		case own == "internal/feature" && !strings.HasPrefix(name, "client"): // it has only constants
 		case isOwn && !slices.Contains(may.own, own):
 			wrong = append(wrong, fmt.Sprintf("%s imports %s, which is not below it", name, own))
 		case standard && may.silent && within(path, doesIO) && !slices.Contains(exempt[name], path):

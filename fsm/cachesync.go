@@ -162,17 +162,16 @@ type PutMapping struct {
 	Spec       []byte `cbor:"5,keyasint"`
 	Columns    []byte `cbor:"6,keyasint"`
 	IfRevision uint64 `cbor:"7,keyasint,omitempty"`
-	Extended   bool   `cbor:"8,keyasint,omitempty"`                    // nodes below level 1 could not follow the specification
-	Broad      bool   `cbor:"9,keyasint,omitempty"`                    // nodes below level 3 could not follow its keys or columns
-	Qualified  bool   `cbor:"10,keyasint,omitempty" json:",omitempty"` // it has settings that nodes below level 4 do not know, such as its database
 
-	Sources []string `cbor:"11,keyasint,omitempty" json:",omitempty"` // see Mapping
-
-	Zoned bool `cbor:"12,keyasint,omitempty" json:",omitempty"` // it has a zone, a format of times, ignored columns, parents or a pattern that nodes below feature.Level5 do not know
-
+	Sources    []string    `cbor:"11,keyasint,omitempty" json:",omitempty"` // see Mapping
 	Succession *Succession `cbor:"13,keyasint,omitempty" json:",omitempty"`
+	MinLevel   int         `cbor:"14,keyasint,omitempty" json:",omitempty"` // that a node needs to follow the specification
 
-	MinLevel int `cbor:"14,keyasint,omitempty" json:",omitempty"` // that a node needs for settings which none of the flags above covers
+	// Old logs have these flags in place of MinLevel. Nothing sets or reads them.
+	Extended  bool `cbor:"8,keyasint,omitempty"`
+	Broad     bool `cbor:"9,keyasint,omitempty"`
+	Qualified bool `cbor:"10,keyasint,omitempty" json:",omitempty"`
+	Zoned     bool `cbor:"12,keyasint,omitempty" json:",omitempty"`
 }
 
 func (PutMapping) kind() Kind { return kindPutMapping }

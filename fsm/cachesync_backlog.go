@@ -47,9 +47,6 @@ func (b Backlog) IsZero() bool {
 	return len(b.KeyParts) == 0 && b.Of == 0 && !b.Unreadable && b.Need == "" && b.Miss == nil
 }
 
-// needsRepairInstead reports whether nodes that do not know backlogs have to repair the whole cache.
-func (b Backlog) needsRepairInstead() bool { return len(b.KeyParts) > 0 || b.Need != "" }
-
 // carryBacklog applies a [Backlog] to a mapping that has just got its new revision.
 func (s *cachesync) carryBacklog(mapping string, b Backlog) {
 	switch {

@@ -2,11 +2,8 @@ package fsm
 
 import (
 	"fmt"
-	"reflect"
 	"strings"
 	"testing"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // withBacklog returns a state in which mapping m has events, a repeat, a dead letter and a prepared event, and a function that applies
@@ -98,21 +95,6 @@ func TestBacklog_IsNotTranslatedByGuessing(t *testing.T) {
 	for _, key := range []string{fmt.Sprintf(`["%0*d"]`, translatedBytesMax, 0), "7", UnknownRow} {
 		if got := b.translate(RowRef{PK: key}).PK; got != UnknownRow {
 			t.Errorf("%.20s becomes %.20s", key, got)
-		}
-	}
-}
-
-func TestBacklog_BecomesARepairUntilTheUpgradeIsFinished(t *testing.T) {
-	t.Parallel()
-	for _, pair := range [][2]Command{
-		{revise(Backlog{Unreadable: true}), revise(Backlog{})},
-		{PutMapping{Succession: &Succession{Backlog: Backlog{Need: "lost"}}}, PutMapping{Succession: &Succession{OtherShards: true}}},
-		{PutCache{Mapping: revise(Backlog{KeyParts: []int{0}}), Options: FillOptions{RowsOnly: true}, AcceptsShards: true},
-			PutCache{Mapping: revise(Backlog{}), Fill: true, AcceptsShards: true}},
-		{CaptureChanges{Tables: []CapturedTable{{Dropped: true, Surplus: true}}}, CaptureChanges{Tables: []CapturedTable{{Dropped: true}}}},
-	} {
-		if got := (Op{Command: pair[0]}).For(feature.Level6 - 1).Command; !reflect.DeepEqual(got, pair[1]) {
-			t.Errorf("got %+v, want %+v", got, pair[1])
 		}
 	}
 }

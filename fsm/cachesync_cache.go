@@ -1,7 +1,5 @@
 package fsm
 
-import "github.com/quiescehq/quiesce/internal/feature"
-
 // PutCache declares a mapping together with its schedule and its fill, so that no cache is left with only some of them.
 type PutCache struct {
 	Mapping  PutMapping   `cbor:"1,keyasint"`
@@ -29,27 +27,6 @@ type FillOptions struct {
 const CauseFill = "the cache was added or changed"
 
 func (PutCache) kind() Kind { return kindPutCache }
-
-func (c PutCache) level() int {
-	return max(c.Mapping.level(), levelIf(c.File != "", feature.Level4), levelIf(c.Excluded != nil || c.AcceptsShards, feature.Level5),
-		levelIf(c.Options.Unchecked, feature.Level7))
-}
-
-func (c PutCache) reduced(level int) Command {
-	if level < feature.Level6 && c.Mapping.backlog().needsRepairInstead() {
-		c.Fill = true
-		c.Options.RowsOnly = false
-	}
-	c.Mapping.Succession = c.Mapping.Succession.reduced(level)
-	if level < feature.Level5 {
-		c.Excluded = nil
-		c.AcceptsShards = false
-	}
-	if level < feature.Level4 {
-		c.File = ""
-	}
-	return c
-}
 
 func (c PutCache) apply(s *cachesync) Result {
 	if x := c.Schedule; x != nil && (!x.inBounds() || x.Mapping != c.Mapping.Name || x.IfVersion != IfAny) {

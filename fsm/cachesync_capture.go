@@ -2,8 +2,6 @@ package fsm
 
 import (
 	"slices"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // Held is an XA transaction that is prepared. The binary log has its rows already, but they are visible only after its
@@ -46,26 +44,6 @@ type CaptureChanges struct {
 }
 
 func (CaptureChanges) kind() Kind { return kindCaptureChanges }
-
-func (c CaptureChanges) level() int {
-	level := max(levelIf(len(c.Parents) > 0, feature.Level5), levelIf(len(c.Removed) > 0, feature.Level6), levelOfKeys(c.LongKeys, c.VeryLongKeys))
-	for _, t := range c.Tables {
-		level = max(level, levelIf(t.Routine, feature.Level3), levelIf(t.Dropped, feature.Level5), levelIf(t.Surplus, feature.Level6),
-			levelIf(t.KeepsRows, feature.Level8))
-	}
-	return level
-}
-
-func (c CaptureChanges) reduced(level int) Command {
-	c.Tables = slices.Clone(c.Tables)
-	for i := range c.Tables {
-		c.Tables[i].Routine = c.Tables[i].Routine && level >= feature.Level3
-		c.Tables[i].Dropped = c.Tables[i].Dropped && level >= feature.Level5
-		c.Tables[i].Surplus = c.Tables[i].Surplus && level >= feature.Level6
-		c.Tables[i].KeepsRows = false
-	}
-	return c
-}
 
 func (c CaptureChanges) apply(s *cachesync) Result {
 	if !c.inBounds() {

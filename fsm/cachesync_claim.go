@@ -3,7 +3,6 @@ package fsm
 import (
 	"bytes"
 
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -30,11 +29,8 @@ func (c Claim) clipped() Claim {
 
 // SucceedClaims completes [State.Succeed] for the caches. One that the present state has just the same keeps its claim. Any
 // other cache of a backup from another cluster is idle until it is known that this is no copy. origin is the id of that cluster, or
-// empty for a backup of this one. It does nothing unless the level in use allows claims.
-func (s *State) SucceedClaims(present *State, origin string, level int) {
-	if level < feature.Level5 {
-		return
-	}
+// empty for a backup of this one.
+func (s *State) SucceedClaims(present *State, origin string) {
 	var all []Mapping
 	s.Mappings("", func(m Mapping) bool { all = append(all, m); return true })
 	for _, m := range all {

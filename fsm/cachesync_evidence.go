@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -29,17 +28,6 @@ type Unchecked struct {
 	Keys uint64 `cbor:"2,keyasint,omitempty"` // a key that several rows share counts once
 }
 
-func (c CheckpointReconciliation) level() int {
-	return max(levelIf(c.Unchecked != Unchecked{}, feature.Level3), levelOfKeys(c.LongKeys, c.VeryLongKeys))
-}
-
-func (c CheckpointReconciliation) reduced(level int) Command {
-	if level < feature.Level3 {
-		c.Unchecked = Unchecked{}
-	}
-	return c
-}
-
 // Miss means that a change was given up, so a key of the mapping may be wrong or absent. The next reconciliation of the
 // whole table that leaves no difference ends it.
 type Miss struct {
@@ -63,62 +51,6 @@ func (x Spotted) clipped() *Spotted {
 		return nil
 	}
 	return &Spotted{Key: text.Clip(x.Key, ErrorBytesMax), Class: text.Clip(x.Class, NameBytesMax)}
-}
-
-func (c FinishReconciliation) level() int {
-	return max(levelIf(c.Keep, feature.Level1), levelIf(c.Blind, feature.Level3), levelIf(c.SkipsUncached, feature.Level9))
-}
-
-func (c FinishReconciliation) reduced(level int) Command {
-	c.SkipsUncached = c.SkipsUncached && level >= feature.Level9
-	if level < feature.Level3 {
-		c.Keep, c.Blind = c.Keep && level >= feature.Level1 && !c.Blind, false // it must not count as a look for orphan keys
-	}
-	return c
-}
-
-func (c DiscardEvents) level() int          { return levelIf(c.Miss, feature.Level1) }
-func (c DiscardEvents) reduced(int) Command { c.Miss = false; return c }
-
-func (c DeleteMapping) level() int {
-	return max(levelIf(c.Force, feature.Level1), levelIf(c.LeavesKeys, feature.Level5))
-}
-
-func (c DeleteMapping) reduced(int) Command {
-	c.LeavesKeys = false
-	return c
-}
-
-func (c PutMapping) level() int {
-	return max(levelIf(c.Extended, feature.Level1), levelIf(c.Broad, feature.Level3), levelIf(c.Qualified || len(c.Sources) > 0, feature.Level4),
-		levelIf(c.Zoned, feature.Level5),
-		c.Succession.level(), levelIf(!c.backlog().IsZero(), feature.Level6), c.MinLevel)
-}
-
-func (c ObserveTable) level() int {
-	return max(levelIf(c.Miss != "" || c.Origin != "", feature.Level1), levelIf(c.Overflow || c.Spotted != nil || c.Matched != nil, feature.Level3),
-		levelIf(c.Misfits != nil, feature.Level4), levelIf(c.ResidueGone || c.OnlyWrong || c.Claim != nil, feature.Level5),
-		levelIf(c.KeepsRows || c.Inactive != "", feature.Level8), levelIf(c.HadOutbox, feature.Level10))
-}
-
-func (c ObserveTable) reduced(level int) Command {
-	c.HadOutbox = false
-	c.KeepsRows = c.KeepsRows && level >= feature.Level8
-	if level < feature.Level5 {
-		c.ResidueGone = false
-		c.OnlyWrong = false
-		c.Claim = nil
-	}
-	if level < feature.Level4 {
-		c.Misfits = nil
-	}
-	if level < feature.Level3 {
-		c.Overflow, c.Spotted, c.Matched = false, nil, nil
-	}
-	if level < feature.Level1 {
-		c.Miss, c.Origin = "", ""
-	}
-	return c
 }
 
 // CauseCascade, with the name of a table, is why a mapping needs reconciliation after a cascade that nothing has reported.

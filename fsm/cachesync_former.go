@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // The leader decides what a change of a mapping leaves in Redis, because the state does not read specifications.
@@ -44,13 +42,6 @@ type Residue struct {
 // IsZero reports whether the keys can have nothing from earlier mappings.
 func (r Residue) IsZero() bool { return len(r.Fields)+len(r.Types)+len(r.Lacks) == 0 && !r.OtherExpiry }
 
-func (by *Succession) level() int {
-	if by == nil || by.Residue == nil {
-		return levelIf(by != nil, feature.Level5)
-	}
-	return max(feature.Level5, levelIf(len(by.Residue.Lacks) > 0 || by.Residue.OtherExpiry, feature.Level11))
-}
-
 // Succession says how a new revision of a mapping relates to the keys that Quiesce has written before.
 type Succession struct {
 	Leaves  bool     `cbor:"1,keyasint,omitempty" json:",omitempty"` // the keys of the present revision become FormerKeys
@@ -79,34 +70,6 @@ type Exclusions struct {
 
 func (x *Exclusions) inBounds() bool {
 	return x == nil || len(strings.Join(slices.Concat(x.Columns, x.Absent, x.Tables, x.Renamed), ",")) <= SpecBytesMax
-}
-
-func (c PutMapping) reduced(level int) Command {
-	needsRepair := level < feature.Level6 && c.backlog().needsRepairInstead()
-	c.Succession = c.Succession.reduced(level)
-	if needsRepair && c.Succession != nil {
-		c.Succession.OtherShards = true // the only field by which this command can ask an earlier node for a reconciliation
-	}
-	return c
-}
-
-// reduced returns a copy with the fields that a node of a level below feature.Level11 knows.
-func (by *Succession) reduced(level int) *Succession {
-	if by == nil || level < feature.Level5 {
-		return nil
-	}
-	known := *by
-	if level < feature.Level6 {
-		known.Backlog = Backlog{}
-	}
-
-	if by.level() >= feature.Level11 {
-		known.Residue = &Residue{Fields: by.Residue.Fields, Types: by.Residue.Types}
-		if known.Residue.IsZero() {
-			known.Residue = nil
-		}
-	}
-	return &known
 }
 
 // succeed returns the residue of the new revision.

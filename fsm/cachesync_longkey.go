@@ -2,8 +2,6 @@ package fsm
 
 import (
 	"slices"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // The application chooses the keys of an adopted cache, and 255 characters of a slug can take 1,020 bytes. Earlier releases refuse
@@ -15,11 +13,6 @@ const LongPKBytesMax = 1_280
 // VeryLongPKBytesMax is the same for a command with VeryLongKeys. An index of InnoDB holds 3,072 bytes, which an event may have in
 // hexadecimal.
 const VeryLongPKBytesMax = 8 << 10
-
-// PKBytesMaxAt returns the length of the longest row key that nodes of a level accept.
-func PKBytesMaxAt(level int) int {
-	return pkBytesMax(level >= feature.Level7, level >= feature.Level10)
-}
 
 func pkBytesMax(longKeys, veryLongKeys bool) int {
 	switch {
@@ -40,11 +33,3 @@ func HasVeryLongKeys(rows []RowRef) bool {
 }
 
 func (r RowRef) isLong() bool { return len(r.PK) > PKBytesMax }
-
-func levelOfKeys(longKeys, veryLongKeys bool) int {
-	return max(levelIf(longKeys, feature.Level7), levelIf(veryLongKeys, feature.Level10))
-}
-
-func (c EnqueueEvents) level() int { return levelOfKeys(c.LongKeys, c.VeryLongKeys) }
-
-func (c AdvanceFanOuts) level() int { return levelOfKeys(c.LongKeys, c.VeryLongKeys) }

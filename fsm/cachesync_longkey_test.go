@@ -3,11 +3,9 @@ package fsm
 import (
 	"strings"
 	"testing"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
-func TestVeryLongKey_NeedsItsFieldAndLevel10(t *testing.T) {
+func TestVeryLongKey_NeedsItsField(t *testing.T) {
 	t.Parallel()
 	s := fresh(t)
 	do(s, PutMapping{Name: "m", Target: "cache"})
@@ -15,8 +13,8 @@ func TestVeryLongKey_NeedsItsFieldAndLevel10(t *testing.T) {
 	for bytes, accepted := range map[int]bool{VeryLongPKBytesMax: true, VeryLongPKBytesMax + 1: false} {
 		rows := []RowRef{{Mapping: "m", PK: strings.Repeat("x", bytes)}}
 		command := EnqueueEvents{Events: rows, LongKeys: true, VeryLongKeys: HasVeryLongKeys(rows)}
-		if result := do(s, command); result.Refused() == accepted || (Op{Command: command}).Level() != feature.Level10 {
-			t.Errorf("%d bytes: the code is %q, and the level %d", bytes, result.Code, Op{Command: command}.Level())
+		if result := do(s, command); result.Refused() == accepted {
+			t.Errorf("%d bytes: the code is %q", bytes, result.Code)
 		}
 	}
 }
@@ -33,9 +31,6 @@ func TestLongKey_IsAcceptedOnlyInACommandThatSaysSo(t *testing.T) {
 		command := EnqueueEvents{Events: []RowRef{{Mapping: "m", PK: strings.Repeat("x", c.bytes)}}, LongKeys: c.longKeys}
 		if result := do(s, command); result.Refused() == c.accepted {
 			t.Errorf("%+v: the code is %q", c, result.Code)
-		}
-		if got, want := (Op{Command: command}).Level(), levelIf(c.longKeys, feature.Level7); got != want {
-			t.Errorf("%+v: the level is %d, want %d", c, got, want)
 		}
 	}
 }

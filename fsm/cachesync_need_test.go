@@ -65,18 +65,6 @@ func TestMiss_OfDeletionsEndsOnlyWithALookForOrphanKeys(t *testing.T) {
 	}
 }
 
-func TestLevel_OlderMembersGetNeedsWithoutTheirNewFields(t *testing.T) {
-	t.Parallel()
-	tables := []CapturedTable{{Need: "cascade", Routine: true}}
-	if op := (Op{Command: CaptureChanges{Tables: tables}}); op.Level() != 3 || op.For(2).Level() != 2 || !tables[0].Routine {
-		t.Errorf("levels %d and %d, and the caller has %+v", op.Level(), op.For(2).Level(), tables)
-	}
-	op := Op{Command: ObserveTable{Need: "need", Miss: "miss", Overflow: true}}
-	if got := op.For(2).Command.(ObserveTable); op.Level() != 3 || got.Overflow || got.Miss == "" {
-		t.Errorf("level %d, and for level 2 it is %+v", op.Level(), got)
-	}
-}
-
 func TestPutCache_IsAppliedWholeOrNotAtAll(t *testing.T) {
 	t.Parallel()
 	s := fresh(t)
@@ -93,7 +81,7 @@ func TestPutCache_IsAppliedWholeOrNotAtAll(t *testing.T) {
 			t.Fatalf("command %d: refused %v, mapping %v, schedule %v, need %v", i, refused, mapped, scheduled, needed)
 		}
 	}
-	if r := do(s, good); r.Code != CodeVersionMismatch || (Op{Command: good}).For(2).Level() != 3 {
+	if r := do(s, good); r.Code != CodeVersionMismatch {
 		t.Errorf("a second operator's request: %+v", r)
 	}
 	do(s, StartReconciliation{Mapping: "m", Need: true, ReconciliationOptions: schedule.ReconciliationOptions})

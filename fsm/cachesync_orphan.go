@@ -1,18 +1,9 @@
 package fsm
 
-import "github.com/quiescehq/quiesce/internal/feature"
-
 // OrphanCounts counts the keys without a row in an adopted cache that need no approval. [KeyCounts].Orphan has the others.
 type OrphanCounts struct {
 	Deleted uint64 `cbor:"1,keyasint,omitempty"`
 	Kept    uint64 `cbor:"2,keyasint,omitempty"` // these are also among KeyCounts.Foreign
-}
-
-func (c CheckpointKeys) level() int { return levelIf(c.Decided != OrphanCounts{}, feature.Level7) }
-
-func (c CheckpointKeys) reduced(int) Command {
-	c.Decided = OrphanCounts{}
-	return c
 }
 
 // AllOrphans returns the number of keys without a row that count as differences.

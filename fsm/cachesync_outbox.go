@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -273,13 +272,6 @@ type FailEvents struct {
 
 func (FailEvents) kind() Kind { return kindFailEvents }
 
-func (c FailEvents) level() int { return levelIf(c.DeliveredBefore != 0, feature.Level5) }
-
-func (c FailEvents) reduced(int) Command {
-	c.DeliveredBefore = 0
-	return c
-}
-
 func (c FailEvents) apply(s *cachesync) Result {
 	var r OutboxResult
 	for _, f := range c.Events {
@@ -316,9 +308,6 @@ type BuryEvents struct {
 }
 
 func (BuryEvents) kind() Kind { return kindBuryEvents }
-
-func (c BuryEvents) level() int          { return levelIf(c.Shares, feature.Level1) }
-func (c BuryEvents) reduced(int) Command { c.Shares = false; return c }
 
 func (c BuryEvents) apply(s *cachesync) Result {
 	var r OutboxResult

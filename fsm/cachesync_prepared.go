@@ -168,9 +168,6 @@ type SubmitPrepared struct {
 
 func (SubmitPrepared) kind() Kind { return kindSubmitPrepared }
 
-func (c SubmitPrepared) level() int          { return levelIf(c.OwnOnly, 1) }
-func (c SubmitPrepared) reduced(int) Command { c.OwnOnly = false; return c }
-
 func (c SubmitPrepared) apply(s *cachesync) Result { return s.concludePrepared(c.ID, c.OwnOnly, true) }
 
 // CancelPrepared reports that the transaction was rolled back or never begun.
@@ -181,9 +178,6 @@ type CancelPrepared struct {
 }
 
 func (CancelPrepared) kind() Kind { return kindCancelPrepared }
-
-func (c CancelPrepared) level() int          { return levelIf(c.OwnOnly, 1) }
-func (c CancelPrepared) reduced(int) Command { c.OwnOnly = false; return c }
 
 func (c CancelPrepared) apply(s *cachesync) Result { return s.concludePrepared(c.ID, c.OwnOnly, false) }
 

@@ -3,7 +3,6 @@ package fsm
 import (
 	"slices"
 
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -24,16 +23,6 @@ type StartReconciliation struct {
 
 	// SparesFindings means that a full history first forgets the reconciliations whose differences a later one has looked at.
 	SparesFindings bool `cbor:"42,keyasint,omitempty" json:",omitempty"`
-}
-
-func (c StartReconciliation) level() int {
-	return max(levelIf(c.Early, feature.Level3), levelIf(c.Recheck, feature.Level8), levelIf(c.SparesFindings, feature.Level9))
-}
-
-func (c StartReconciliation) reduced(level int) Command {
-	c.Early = c.Early && level >= feature.Level3
-	c.SparesFindings = c.SparesFindings && level >= feature.Level9
-	return c
 }
 
 func (StartReconciliation) kind() Kind { return kindStartReconciliation }
@@ -373,17 +362,6 @@ type ApproveReconciliation struct {
 }
 
 func (ApproveReconciliation) kind() Kind { return kindApproveReconciliation }
-
-func (c ApproveReconciliation) level() int {
-	return max(levelIf(c.Queue, feature.Level3), levelIf(c.Keep, feature.Level7), levelIf(c.Gone || c.MayBeLate, feature.Level8))
-}
-
-func (c ApproveReconciliation) reduced(level int) Command {
-	c.Queue = c.Queue && level >= feature.Level3
-	c.Gone = false
-	c.MayBeLate = false
-	return c
-}
 
 func (c ApproveReconciliation) apply(s *cachesync) Result {
 	p, ok := s.reconciliations.get(c.ID)

@@ -2,8 +2,6 @@ package fsm
 
 import (
 	"strconv"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // Repeat records that a row's change was delivered, and has to be delivered again. A reader that read the row before the
@@ -197,6 +195,3 @@ func (s *cachesync) OldestRepeat(mapping string, from uint64) (at uint64, found 
 	}
 	return at, found
 }
-
-func (c SettleEvents) level() int          { return levelIf(c.Repeat, feature.Level3) }
-func (c SettleEvents) reduced(int) Command { c.Repeat = false; return c }

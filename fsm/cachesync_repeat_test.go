@@ -140,9 +140,6 @@ func TestRepeat_IsInASnapshotOnlyWhileThereAreAny(t *testing.T) {
 	if n := playRepeats(t, restored, "last deliver"); n != 1 {
 		t.Errorf("after a restore, %d events were repeated", n)
 	}
-	if op := (Op{Command: SettleEvents{Repeat: true}}); op.Level() != 3 || op.For(2).Level() != 0 {
-		t.Errorf("the levels are %d and %d", op.Level(), op.For(2).Level())
-	}
 }
 
 func TestNeed_OutlastsAnEarlyReconciliationAndNotesLaterCauses(t *testing.T) {

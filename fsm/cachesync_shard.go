@@ -3,8 +3,6 @@ package fsm
 import (
 	"slices"
 	"strings"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // Shard is one table of a sharded mapping, as the reader of its binary log last saw it.
@@ -113,31 +111,6 @@ type ObserveShards struct {
 }
 
 func (ObserveShards) kind() Kind { return kindObserveShards }
-
-func (c ObserveShards) level() int {
-	isLater := func(change ShardChange) bool { return change.Shard.New || change.Shard.Spelling != "" }
-	if slices.ContainsFunc(c.Changes, func(change ShardChange) bool { return change.KeepsRows }) {
-		return feature.Level8
-	}
-	return levelIf(len(c.Spelled) > 0 || slices.ContainsFunc(c.Changes, isLater), feature.Level5)
-}
-
-func (c ObserveShards) reduced(level int) Command {
-	c.Changes = slices.Clone(c.Changes)
-	for i := range c.Changes {
-		c.Changes[i].KeepsRows = false
-	}
-	if level >= feature.Level5 {
-		return c
-	}
-
-	c.Spelled = nil
-	for i := range c.Changes {
-		c.Changes[i].Shard.New = false
-		c.Changes[i].Shard.Spelling = ""
-	}
-	return c
-}
 
 func (c ObserveShards) apply(s *cachesync) Result {
 	m, known := s.mappings.get(c.Mapping)

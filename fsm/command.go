@@ -1,7 +1,5 @@
 package fsm
 
-import "github.com/quiescehq/quiesce/internal/feature"
-
 // Kind is the number of a command in the log. A number is never used again: a kind that is deleted leaves a gap.
 type Kind uint8
 
@@ -104,27 +102,6 @@ const (
 	kindBeginRemoval
 	kindEndRemoval
 )
-
-// Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields
-// of ops. A node stops when its log holds something unknown, so a leader logs an op only when the cluster uses the
-// level of that op, which takes an operator's decision (see internal/replica/level.go). If you add something, raise
-// Level, and see levels for a kind and extended for a field. What happens in the background must also work without it.
-const Level = 11
-
-// levels holds the kinds that were added since the present logVersion began.
-var levels = map[Kind]int{
-	kindReportHealth:   feature.Level1,
-	kindCaptureChanges: feature.Level2,
-	kindPutCache:       feature.Level3,
-	kindConfirmLock:    feature.Level3,
-	kindRepeatEvents:   feature.Level3,
-	kindObserveShards:  feature.Level4,
-	kindAdvanceFanOuts: feature.Level5,
-
-	kindEndRepeatBatches: feature.Level6,
-	kindBeginRemoval:     feature.Level7,
-	kindEndRemoval:       feature.Level7,
-}
 
 type kindInfo struct {
 	name   string

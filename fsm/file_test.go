@@ -21,13 +21,3 @@ func TestFile_StaysUntilAnotherOneDeclaresTheEntry(t *testing.T) {
 		}
 	}
 }
-
-func TestFile_IsLeftOutUntilTheUpgradeIsFinished(t *testing.T) {
-	t.Parallel()
-	for _, c := range []Command{PutCache{File: "shop"}, PutService{File: "shop"}} {
-		op := Op{Command: c}
-		if during, after := op.For(3).Level(), op.For(4).Level(); during > 3 || after != 4 {
-			t.Errorf("%T needs level %d during the upgrade, and %d after it", c, during, after)
-		}
-	}
-}

@@ -96,9 +96,6 @@ type NewToken struct {
 
 func (NewToken) kind() Kind { return kindNewToken }
 
-func (c NewToken) level() int          { return levelIf(c.ClusterKey != "", 1) }
-func (c NewToken) reduced(int) Command { c.ClusterKey = ""; return c }
-
 func (c NewToken) apply(k *kernel) Result {
 	_, named := k.tokenNamed(c.Name)
 	switch {
@@ -157,9 +154,6 @@ type RenewToken struct {
 }
 
 func (RenewToken) kind() Kind { return kindRenewToken }
-
-func (c RenewToken) level() int          { return levelIf(c.ClusterKey != "", 1) }
-func (c RenewToken) reduced(int) Command { c.ClusterKey = ""; return c }
 
 func (c RenewToken) apply(k *kernel) Result {
 	t, ok := k.tokenNamed(c.Name)

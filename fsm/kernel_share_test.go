@@ -160,19 +160,3 @@ func TestPrepared_StateChecksTheOwner(t *testing.T) {
 		}
 	}
 }
-
-func TestLevel_GuardsAreLeftOutForOlderNodes(t *testing.T) {
-	t.Parallel()
-	for _, c := range [][2]Op{
-		{{Command: Tick{}, By: Caller{Token: 7, Shares: true}}, {Command: Tick{}, By: Caller{Token: 7}}},
-		{{Command: SubmitPrepared{ID: 1, OwnOnly: true}}, {Command: SubmitPrepared{ID: 1}}},
-		{{Command: CancelPrepared{ID: 1, OwnOnly: true}}, {Command: CancelPrepared{ID: 1}}},
-		{{Command: BuryEvents{Shares: true}}, {Command: BuryEvents{}}},
-		{{Command: NewToken{ID: 1, ClusterKey: "k"}}, {Command: NewToken{ID: 1}}},
-		{{Command: RenewToken{Name: "n", ClusterKey: "k"}}, {Command: RenewToken{Name: "n"}}},
-	} {
-		if older := c[0].For(0); c[0].Level() != 1 || older.Level() != 0 || string(older.Encode()) != string(c[1].Encode()) {
-			t.Errorf("%+v has level %d, and is %+v for level 0", c[0], c[0].Level(), older)
-		}
-	}
-}

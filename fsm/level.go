@@ -1,11 +1,20 @@
 package fsm
 
-import "github.com/quiescehq/quiesce/internal/feature"
+const (
+	// Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields of rows.
+	// A node stops at what it does not know, so the leader logs an op only when the cluster uses the level of that op, which takes
+	// an operator's decision (see internal/replica/level.go). What happens in the background must also work without it.
+	Level = 11
 
-// extended is a command with fields that were added since the present logVersion began. Such a field is left out of the
-// encoding while it is zero, and the command then does what it did without the field.
+	// LevelMin is the level of the last release. A leader raises an older cluster to it before it logs anything else, so only what
+	// is newer needs the methods below. Replaying a log needs no level, because apply looks only at the fields of a command.
+	LevelMin = 10
+)
+
+// extended is a command that is newer than LevelMin, or has such fields. A field is left out of the encoding while it is zero,
+// and the command then does what it did without the field.
 type extended interface {
-	// level returns the level that a node needs to read the fields that are set.
+	// level returns the level that a node needs to read the fields that are set, or 0 if LevelMin is enough.
 	level() int
 }
 
@@ -13,33 +22,64 @@ type extended interface {
 // for is never left out: its command is refused until all nodes have the level, and then ends the way back from an upgrade.
 type reducible interface {
 	extended
-	// reduced returns the command without the optional fields above a level. It must not change the receiver's slices.
-	reduced(level int) Command
+	// reduced returns the command without its optional fields above LevelMin. It must not change what the receiver points to.
+	reduced() Command
 }
 
-// Level returns the level that a node needs to read the op.
+// Level returns the level that a node needs to read the op, or 0 if every cluster can log it.
 func (o Op) Level() int {
-	level := max(levels[o.Command.kind()], levelIf(o.By.Shares, feature.Level1))
 	if c, ok := o.Command.(extended); ok {
-		level = max(level, c.level())
+		return c.level()
 	}
-	return level
+	return 0
 }
 
 // For returns the op without the optional fields that a node of the given level does not know. The result may still
 // need a higher level.
 func (o Op) For(level int) Op {
-	o.By.Shares = o.By.Shares && level >= feature.Level1
 	if c, ok := o.Command.(reducible); ok && c.level() > level {
-		o.Command = c.reduced(level)
+		o.Command = c.reduced()
 	}
 	return o
 }
 
-// levelIf returns the level of a field if it is set, and 0 otherwise.
-func levelIf(set bool, level int) int {
-	if set {
-		return level
+// levelIf returns Level for a new field that is set, and 0 otherwise.
+func levelIf(isSet bool) int {
+	if isSet {
+		return Level
 	}
 	return 0
+}
+
+func (c PutCache) level() int { return c.Mapping.level() }
+
+func (c PutCache) reduced() Command {
+	c.Mapping.Succession = c.Mapping.Succession.reduced()
+	return c
+}
+
+func (c PutMapping) level() int {
+	return levelIf(c.MinLevel > LevelMin || c.Succession.knowsFormerValues())
+}
+
+func (c PutMapping) reduced() Command {
+	c.Succession = c.Succession.reduced()
+	return c
+}
+
+func (by *Succession) knowsFormerValues() bool {
+	return by != nil && by.Residue != nil && (len(by.Residue.Lacks) > 0 || by.Residue.OtherExpiry)
+}
+
+func (by *Succession) reduced() *Succession {
+	if !by.knowsFormerValues() {
+		return by
+	}
+
+	known := *by
+	known.Residue = &Residue{Fields: by.Residue.Fields, Types: by.Residue.Types}
+	if known.Residue.IsZero() {
+		known.Residue = nil
+	}
+	return &known
 }

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -22,7 +21,7 @@ import (
 //
 //	released-N.txt  has the fields of the release with level N, each with its level and a checksum of its encoding. Nothing
 //	                rewrites it. A field that is in no such table needs a level above that of the last release.
-//	present.txt     has the level of each field of this build, and what Op.For does with it. -update rewrites it.
+//	present.txt     has each field that is newer than the last release, and what Op.For does with it. -update rewrites it.
 //
 // The fields of a mapping's specification and columns count too, although the log has them as JSON. The test cannot see a new value
 // of an old field, such as another intent or mode, nor a new form of the texts that capture stores. Those need tests of their own.
@@ -31,22 +30,8 @@ var recordLevel = flag.Bool("record-level", false, "write testdata/levels/releas
 
 const levelTables = "testdata/levels"
 
-// declaredLevels has the fields of a mapping whose level shows only in mapping.Mapping.MinLevel, after it was compiled for a table.
-// Add a field here only together with a test of that method.
-var declaredLevels = map[string]int{
-	"mapping.Column.Migrated": feature.Level8,
-	"mapping.Column.Added":    feature.Level8,
-	"mapping.Column.Declared": feature.Level9, // only the leader adds it, and mapping.Spec.Adapt compares the level
-}
-
 // readAsAbsent has the released fields that need no counterpart, because what they stored now means the same as their absence.
 var readAsAbsent = map[string]bool{"mapping.Spec.SharesPrefix": true} // it was stored as owns_prefix: false
-
-// droppedOnPurpose has the fields that a reduction clears although the level knows them, because of another field that must go.
-var droppedOnPurpose = map[string]bool{
-	"FinishReconciliation.Keep": true, // without Blind, the result would count as a look for orphan keys
-	"PutCache.Options.RowsOnly": true, // without the backlog, a whole repair takes its place
-}
 
 func TestLevel_EachStoredFieldHasItsLevelAndItsReductions(t *testing.T) {
 	t.Parallel()
@@ -55,9 +40,7 @@ func TestLevel_EachStoredFieldHasItsLevelAndItsReductions(t *testing.T) {
 	for _, part := range partsOfOps(t) {
 		part.addForms(stored)
 		part.describe(&table)
-		for level := range Level {
-			part.checkReduction(t, level)
-		}
+		part.checkReduction(t, LevelMin)
 	}
 	addMappingForms(t, stored, &table)
 
@@ -132,79 +115,20 @@ func (p opPart) addForms(stored map[string]fieldForm) {
 	}
 }
 
-// describe writes the paragraph of present.txt for this part.
+// describe writes the lines of present.txt for this part.
 func (p opPart) describe(table *strings.Builder) {
-	fmt.Fprintf(table, "%s: level %d\n", p.name, p.with().Level())
 	for _, f := range p.fields {
 		op := p.with(f)
-		fmt.Fprintf(table, "  %s: level %d", f.name, op.Level())
-		for _, outcome := range outcomesBelow(op.Level(), func(level int) string { return p.outcomeAlone(f, level) }) {
-			fmt.Fprintf(table, "; %s", outcome)
-		}
-		table.WriteString("\n")
-	}
-
-	for _, outcome := range outcomesBelow(p.with(p.fields...).Level(), p.outcomeTogether) {
-		fmt.Fprintf(table, "  all fields %s\n", outcome)
-	}
-	table.WriteString("\n")
-}
-
-// outcomeAlone returns what becomes of an op with one field in a cluster of an earlier level.
-func (p opPart) outcomeAlone(f storedField, level int) string {
-	reduced := p.with(f).For(level)
-	if reduced.Level() > level {
-		return "refused"
-	}
-	if p.has(reduced, f) {
-		return "kept"
-	}
-
-	outcome := "dropped"
-	for _, other := range p.fields {
-		if p.has(reduced, other) {
-			outcome += ", sets " + strings.TrimPrefix(other.name, p.name+".")
-		}
-	}
-	return outcome
-}
-
-// outcomeTogether returns what becomes of an op with all fields in a cluster of an earlier level.
-func (p opPart) outcomeTogether(level int) string {
-	reduced := p.with(p.fields...).For(level)
-	outcome := "accepted"
-	if reduced.Level() > level {
-		outcome = "refused"
-	}
-
-	var dropped []string
-	for _, f := range p.fields {
-		if !p.has(reduced, f) {
-			dropped = append(dropped, strings.TrimPrefix(f.name, p.name+"."))
-		}
-	}
-	if len(dropped) == 0 {
-		return outcome
-	}
-	return outcome + " without " + strings.Join(dropped, ", ")
-}
-
-// outcomesBelow returns a text for each run of levels with the same outcome, such as "at 0-2: dropped".
-func outcomesBelow(end int, outcomeAt func(level int) string) (runs []string) {
-	for first := 0; first < end; {
-		outcome, last := outcomeAt(first), first
-		for last+1 < end && outcomeAt(last+1) == outcome {
-			last++
+		if op.Level() == 0 {
+			continue
 		}
 
-		span := fmt.Sprint(first)
-		if last > first {
-			span = fmt.Sprintf("%d-%d", first, last)
+		outcome := "dropped"
+		if op.For(LevelMin).Level() > LevelMin {
+			outcome = "refused"
 		}
-		runs = append(runs, "at "+span+": "+outcome)
-		first = last + 1
+		fmt.Fprintf(table, "%s: level %d, and %s before\n", f.name, op.Level(), outcome)
 	}
-	return runs
 }
 
 // checkReduction demands that a reduction to a level keeps the fields which that level knows. It leaves out the fields for which
@@ -227,15 +151,15 @@ func (p opPart) checkReduction(t *testing.T, level int) {
 
 	for _, f := range fields {
 		own := p.with(f).Level()
-		if own <= level && !p.has(reduced, f) && !droppedOnPurpose[f.name] {
-			t.Errorf("%s has level %d, but a reduction to level %d drops it; reduced must compare its argument with each field's level", f.name, own, level)
+		if own <= level && !p.has(reduced, f) {
+			t.Errorf("%s has level %d, but a reduction to level %d drops it", f.name, own, level)
 		}
 	}
 }
 
 // checkMinLevel covers the field whose value is its level. It carries the level of what is in a mapping's JSON.
 func checkMinLevel(t *testing.T) {
-	for needed := feature.Level7; needed <= Level; needed++ {
+	for needed := LevelMin + 1; needed <= Level; needed++ {
 		put := PutMapping{MinLevel: needed}
 		for _, command := range []Command{put, PutCache{Mapping: put}} {
 			if got := (Op{Command: command}).For(needed - 1).Level(); got != needed {
@@ -248,7 +172,6 @@ func checkMinLevel(t *testing.T) {
 // addMappingForms adds the fields of the JSON in PutMapping.Spec and PutMapping.Columns, which no reduction changes.
 func addMappingForms(t *testing.T, stored map[string]fieldForm, table *strings.Builder) {
 	for _, goType := range []reflect.Type{reflect.TypeFor[mapping.Spec](), reflect.TypeFor[mapping.Column]()} {
-		fmt.Fprintf(table, "%s, as JSON\n", goType)
 		for _, f := range storedFieldsOf(t, goType.String(), goType) {
 			value := reflect.New(goType).Elem()
 			f.set(value)
@@ -257,12 +180,14 @@ func addMappingForms(t *testing.T, stored map[string]fieldForm, table *strings.B
 				t.Fatalf("%s: %v", f.name, err)
 			}
 
-			level := declaredLevels[f.name]
+			level := 0
 			if spec, isSpec := value.Interface().(mapping.Spec); isSpec {
-				level = max(level, spec.MinLevel())
+				level = spec.MinLevel()
 			}
 			stored[f.name] = fieldForm{level: level, checksum: crc32.ChecksumIEEE(encoded)}
-			fmt.Fprintf(table, "  %s: level %d\n", f.name, level)
+			if level > 0 {
+				fmt.Fprintf(table, "%s: level %d, as JSON\n", f.name, level)
+			}
 		}
 	}
 }
@@ -282,7 +207,7 @@ func checkAgainstReleases(t *testing.T, stored map[string]fieldForm) {
 		case readAsAbsent[name]:
 		case !exists:
 			t.Errorf("%s was released, and is gone", name)
-		case got.level != want.level:
+		case max(got.level, LevelMin) != max(want.level, LevelMin):
 			t.Errorf("%s has level %d, and was released with level %d", name, got.level, want.level)
 		case got.checksum != want.checksum:
 			t.Errorf("%s was released with another encoding; a key has changed, or a new field is stored while it is zero", name)
@@ -479,7 +404,7 @@ func sampleOfField(t *testing.T, name string, goType reflect.Type) reflect.Value
 	sample := reflect.New(goType).Elem()
 	switch {
 	case strings.HasSuffix(name, ".MinLevel"):
-		sample.SetInt(feature.Level7) // the earlier levels have a flag each
+		sample.SetInt(7) // the first level that had this field
 	case sample.Kind() == reflect.Bool:
 		sample.SetBool(true)
 	case sample.Kind() == reflect.String:

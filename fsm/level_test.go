@@ -8,8 +8,8 @@ type grown struct {
 	asked, optional bool
 }
 
-func (c grown) level() int          { return levelIf(c.asked || c.optional, 1) }
-func (c grown) reduced(int) Command { return grown{asked: c.asked} }
+func (c grown) level() int       { return levelIf(c.asked || c.optional) }
+func (c grown) reduced() Command { return grown{asked: c.asked} }
 
 func TestLevel_OnlyOptionalFieldsAreLeftOutAndOnlyForOlderNodes(t *testing.T) {
 	t.Parallel()
@@ -17,10 +17,10 @@ func TestLevel_OnlyOptionalFieldsAreLeftOutAndOnlyForOlderNodes(t *testing.T) {
 		given, want    grown
 		members, needs int
 	}{
-		{grown{}, grown{}, 0, 0},
-		{grown{optional: true}, grown{}, 0, 0},
-		{grown{optional: true}, grown{optional: true}, 1, 1},
-		{grown{asked: true, optional: true}, grown{asked: true}, 0, 1},
+		{grown{}, grown{}, LevelMin, 0},
+		{grown{optional: true}, grown{}, LevelMin, 0},
+		{grown{optional: true}, grown{optional: true}, Level, Level},
+		{grown{asked: true, optional: true}, grown{asked: true}, LevelMin, Level},
 	} {
 		if got := (Op{Command: c.given}).For(c.members); got.Command != c.want || got.Level() != c.needs {
 			t.Errorf("%+v for level %d is %+v and needs level %d", c.given, c.members, got.Command, got.Level())

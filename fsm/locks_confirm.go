@@ -1,7 +1,5 @@
 package fsm
 
-import "github.com/quiescehq/quiesce/internal/feature"
-
 // A least hold and a lock delay protect the work of a holder. A client that never received its grant has done no work,
 // but the cluster cannot see that an answer was lost. So a client may ask for an unconfirmed grant, which excludes
 // others like any grant, but leaves neither hold nor delay. The client confirms the grant before it begins its work.
@@ -31,10 +29,3 @@ func (c ConfirmLock) apply(l *locks) Result {
 }
 
 // Without Confirm and Unused, a hold and a delay count from the grant. That may block a lock in vain, but is safe.
-
-func (c AcquireLock) level() int {
-	return max(levelIf(c.HoldMs != 0, feature.Level1), levelIf(c.Confirm, feature.Level3))
-}
-func (c AcquireLock) reduced(int) Command { c.Confirm = false; return c }
-func (c ReleaseLock) level() int          { return levelIf(c.Unused, feature.Level3) }
-func (c ReleaseLock) reduced(int) Command { c.Unused = false; return c }

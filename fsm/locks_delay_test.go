@@ -63,13 +63,6 @@ func TestConfirm_OnlyAConfirmedAndUsedGrantBlocksItsName(t *testing.T) {
 	reentry := fsm.AcquireLock{Session: "a", Wants: x, HoldMs: 3_600_000, Reentrant: true}
 	confirm, expire := fsm.ConfirmLock{Session: "a", Locks: held}, fsm.ExpireSession{ID: "a", Generation: 1}
 	release, unused := fsm.ReleaseLock{Session: "a", Locks: held}, fsm.ReleaseLock{Session: "a", Locks: held, Unused: true}
-	atLevel2 := func(c fsm.Command) fsm.Command {
-		op := fsm.Op{Command: c}.For(2)
-		if op.Level() > 2 {
-			t.Errorf("%T cannot be reduced", c)
-		}
-		return op.Command
-	}
 	for name, c := range map[string]struct {
 		commands []fsm.Command
 		blocked  bool
@@ -84,7 +77,7 @@ func TestConfirm_OnlyAConfirmedAndUsedGrantBlocksItsName(t *testing.T) {
 		"delay, confirmed":               {[]fsm.Command{delay, confirm, expire}, true},
 		"entered again after confirming": {[]fsm.Command{reentrant, confirm, reentrant, release, unused}, true},
 		"entered again without confirm":  {[]fsm.Command{reentrant, reentry, expire}, true},
-		"at level 2":                     {[]fsm.Command{atLevel2(hold), atLevel2(unused)}, true},
+		"in an old log":                  {[]fsm.Command{fsm.AcquireLock{Session: "a", Wants: x, HoldMs: 3_600_000}, release}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

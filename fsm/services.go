@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // services is the domain of services: their instances and budgets, the rollouts that stop or restart them, and the
@@ -137,15 +135,6 @@ type PutService struct {
 	Reason                string          `cbor:"16,keyasint,omitempty"`                   // why a switch was changed, for the audit
 	Keep                  ServiceFields   `cbor:"17,keyasint,omitempty"`                   // fields that stay as they are; if there are any, the service must exist
 	File                  string          `cbor:"18,keyasint,omitempty" json:",omitempty"` // see Service.File; empty: it stays as it is
-}
-
-func (c PutService) level() int { return levelIf(c.File != "", feature.Level4) }
-
-func (c PutService) reduced(level int) Command {
-	if level < feature.Level4 {
-		c.File = ""
-	}
-	return c
 }
 
 // ServiceFields is a set of fields of a service.

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -132,9 +131,6 @@ type NewCleanup struct {
 }
 
 func (NewCleanup) kind() Kind { return kindNewCleanup }
-func (c NewCleanup) level() int {
-	return max(levelIf(c.Mapping != "", feature.Level1), levelIf(len(c.Templates) > 0, feature.Level3))
-}
 
 func (c NewCleanup) apply(s *services) Result {
 	if c.Target == "" || len(c.Target) > NameBytesMax || len(c.Mapping) > NameBytesMax || !validPatterns(c.Patterns) || c.DelayMs > CleanupDelayMaxMs || len(c.Reason) > ReasonBytesMax {
@@ -274,20 +270,6 @@ type CheckpointCleanup struct {
 }
 
 func (CheckpointCleanup) kind() Kind { return kindCheckpointCleanup }
-
-func (c CheckpointCleanup) level() int {
-	return max(levelIf(c.Spared > 0, feature.Level3), levelIf(len(c.Emptied) > 0, feature.Level5))
-}
-
-func (c CheckpointCleanup) reduced(level int) Command {
-	if level < feature.Level3 {
-		c.Spared = 0
-	}
-	if level < feature.Level5 {
-		c.Emptied = nil
-	}
-	return c
-}
 
 func (c CheckpointCleanup) apply(s *State) Result {
 	v, ok := s.cleanups.get(c.ID)

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 const testMinReadyMs, testObserveMs = 100, 1000
@@ -145,18 +143,6 @@ func TestCanary_ReplacementThatIsNeverReadyIsNamed(t *testing.T) {
 	}
 	d.pass(3000)
 	d.want(RolloutFailed, "svc/pod0 has started, but did not become ready in time (status 500)")
-}
-
-func TestCrash_IsLeftOutDuringAnUpgrade(t *testing.T) {
-	t.Parallel()
-	for _, c := range []Command{DrainInstance{Crash: "x"}, FinishInstance{Crash: "x"}, NewRollout{AwaitLost: true, FollowReplacements: true}} {
-		op := Op{Command: c}
-		reduced := op.For(feature.Level7 - 1)
-		rollout, isRollout := reduced.Command.(NewRollout)
-		if op.Level() != feature.Level7 || reduced.Level() >= feature.Level7 || isRollout && !rollout.AwaitLost {
-			t.Errorf("%+v has level %d, and becomes %+v; want that only the new field is left out", c, op.Level(), reduced.Command)
-		}
-	}
 }
 
 func (d *deployment) startAnother(rules RolloutRules) {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -22,42 +21,6 @@ const (
 	whyLostAwaited  = "it is lost, and may still be running"
 	whyLostReplaced = "it was lost and is not missed, but may still be running"
 )
-
-func (c RegisterInstance) level() int {
-	return max(levelIf(c.Continues != "" || c.NoUndoFrom != "" || c.KeepIfLost, feature.Level3), levelIf(c.ProvesLife || c.KeepsStart, feature.Level8),
-		levelIf(c.Release != "", feature.Level9))
-}
-
-func (c RegisterInstance) reduced(level int) Command {
-	if level < feature.Level9 {
-		c.Release = ""
-	}
-	if level < feature.Level8 {
-		c.ProvesLife, c.KeepsStart = false, false
-	}
-	if level < feature.Level3 {
-		c.Continues, c.NoUndoFrom, c.KeepIfLost = "", "", false
-	}
-	return c
-}
-
-func (c NewRollout) level() int {
-	return max(levelIf(c.AwaitLost, feature.Level3), levelIf(c.FollowReplacements, feature.Level7), levelIf(c.JudgeNew, feature.Level8),
-		levelIf(c.Count || c.Rules.Release != "", feature.Level9), levelIf(c.KnowPast, feature.Level10))
-}
-
-func (c NewRollout) reduced(level int) Command {
-	c.KnowPast = c.KnowPast && level >= feature.Level10
-	if c.Rules.Release != "" {
-		return c // only the rules that count know releases
-	}
-
-	c.Count = c.Count && level >= feature.Level9
-	c.AwaitLost = c.AwaitLost && level >= feature.Level3
-	c.FollowReplacements = c.FollowReplacements && level >= feature.Level7
-	c.JudgeNew = c.JudgeNew && level >= feature.Level8
-	return c
-}
 
 // lost reports whether the target stands for a lost instance that has not come back.
 func (t RolloutTarget) lost() bool { return t.Why == whyLostAwaited || t.Why == whyLostReplaced }

@@ -2,8 +2,6 @@ package fsm
 
 import (
 	"slices"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 const issuerBytesMax = 320
@@ -13,15 +11,6 @@ const issuerBytesMax = 320
 type ConnectionOrigin struct {
 	Issuer string   `cbor:"1,keyasint,omitempty"` // the server and its start; empty if the instance did not report it
 	Since  []uint64 `cbor:"2,keyasint,omitempty"` // without an issuer: for each id, the cluster time of its first report
-}
-
-func (c ReportConnections) level() int { return levelIf(len(c.Issuers) > 0, feature.Level1) }
-
-func (c ReportConnections) reduced(level int) Command {
-	if level < feature.Level1 {
-		c.Issuers = nil
-	}
-	return c
 }
 
 func (c ReportConnections) validIssuers() bool {

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // fleet returns a state with a service of n available instances: i0, i1 and so on.
@@ -245,14 +243,8 @@ func TestRollout_WorstTimeComesFromTheRecord(t *testing.T) {
 	}
 }
 
-// A rollout of a thousand instances must stay cheap, although each change looks at all of them. The rules of level 8 are the baseline.
+// A rollout of a thousand instances must stay cheap, although each change looks at all of them.
 func BenchmarkRollout_Restart1000(b *testing.B) {
-	for _, level := range []int{feature.Level8, Level} {
-		b.Run(fmt.Sprint("level ", level), func(b *testing.B) { benchmarkRestart(b, level) })
-	}
-}
-
-func benchmarkRestart(b *testing.B, level int) {
 	for b.Loop() {
 		b.StopTimer()
 		s := New()
@@ -265,7 +257,7 @@ func benchmarkRestart(b *testing.B, level int) {
 			do(s, SetInstanceReady{ID: v.ID, Incarnation: v.Incarnation})
 		}
 		b.StartTimer()
-		do(s, Op{Command: started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}})}.For(level).Command)
+		do(s, started(RolloutRules{Intent: RolloutRestart, Services: []string{"svc"}}))
 		next := RolloutTargetsMax
 		for {
 			ids := draining(s)

@@ -104,17 +104,3 @@ func TestUpgrade_LogAndSnapshotOfAnOlderBuildLeadToItsState(t *testing.T) {
 		}
 	}
 }
-
-func TestUpgrade_KindsThatAnOlderBuildLacksHaveALevel(t *testing.T) {
-	t.Parallel()
-	for k, info := range kinds {
-		if Kind(k) > kindRecordAudit && info.decode != nil && levels[Kind(k)] == 0 { // kindRecordAudit is the last kind of the first build
-			t.Errorf("%s would end nodes that are not upgraded yet: give it a level", info.name)
-		}
-	}
-	for k, level := range levels {
-		if level < 1 || level > Level {
-			t.Errorf("%s has level %d of %d", kinds[k].name, level, Level)
-		}
-	}
-}

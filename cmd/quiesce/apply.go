@@ -263,7 +263,7 @@ func (p *filePlan) pruneCache(ctx context.Context, first *change) (err error) {
 			return err
 		}
 	}
-	if !first.removal.keys || first.begun.IsStepwise {
+	if !first.removal.keys {
 		return p.finishRemoval(ctx, first.begun)
 	}
 

@@ -61,8 +61,7 @@ type filePlan struct {
 	asked applyAsked
 	app   appfile.App
 	inventory
-	cluster    api.Cluster
-	notesFiles bool // the cluster remembers which file has declared what
+	cluster api.Cluster
 
 	changes   []*change
 	unchanged int
@@ -123,9 +122,8 @@ func (c *cli) planFiles(ctx context.Context, asked applyAsked) (*filePlan, error
 		return nil, err
 	}
 	if p.cluster.Caller == nil {
-		return nil, errors.New("the nodes do not say what this access token may do: upgrade them first")
+		return nil, errors.New("the nodes do not say what this access token may do")
 	}
-	p.notesFiles = p.cluster.WayBack == api.WayBackClosed
 
 	if err := inTurn(ctx, p.planServices, p.planCaches, p.planRemovals); err != nil {
 		return nil, err
@@ -164,7 +162,7 @@ func (p *filePlan) fault(place string, err error) {
 func (p *filePlan) noteFile(c *change, entry appfile.Entry, present string) {
 	changes := len(c.Notes) > 0 || (c.cache != nil && !c.cache.plan.Unchanged)
 	switch {
-	case entry.File == present || !p.notesFiles:
+	case entry.File == present:
 	case entry.File == "" && !changes: // as in the export of several files
 	case present != "" && !slices.Contains(p.app.Files, present) && !p.asked.takeOver:
 		p.fault(entry.Place, fmt.Errorf("the file with the name %s has declared it; if it has moved to this one, add --take-over", present))

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/cache/removal"
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
@@ -75,7 +76,8 @@ func (c *cli) uninstall(ctx context.Context, asked applyAsked) (err error) {
 		if err := c.confirm("Remove these caches? Redis will no longer follow MySQL.", asked.yes); err != nil {
 			return err
 		}
-		if _, err := c.remover().RemoveFormerKeys(ctx, former); err != nil { // first, because the keys of living caches are spared
+		run := func(asked api.NewCleanup) (api.Cleanup, error) { return c.runCleanup(ctx, asked, removal.HasEnded) }
+		if err := c.remover().RemoveFormerKeys(ctx, former, run); err != nil { // first, because the keys of living caches are spared
 			return err
 		}
 		if err := p.carryOut(ctx); err != nil {

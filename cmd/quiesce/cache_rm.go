@@ -103,10 +103,7 @@ func (c *cli) finishRemoval(ctx context.Context, begun *begunRemoval) error {
 }
 
 func (c *cli) remover() removal.Remover {
-	await := func(ctx context.Context, id uint64, asked api.NewCleanup) (api.Cleanup, error) {
-		return c.followCleanup(ctx, id, asked, removal.HasEnded)
-	}
-	return removal.Remover{Call: c.call, Await: await, AwaitRemoval: c.followRemoval, IsRefusal: refusedWith, IsUnanswered: silent,
+	return removal.Remover{Call: c.call, AwaitRemoval: c.followRemoval, IsRefusal: refusedWith, IsUnanswered: silent,
 		Describe: sentenceOf, Step: c.step}
 }
 
@@ -144,8 +141,6 @@ func adviseOnRemoval(err error, hadTriggers bool) error {
 		return nothingChanged(err)
 	case failed.State == removal.Removing:
 		return advise(err, "the leader goes on with it; quiesce cache status shows its progress")
-	case failed.State == removal.FormerKeysLeft:
-		return advise(err, "the cache is no longer updated; run the command again, or without --keys to leave its former keys")
 	case failed.State == removal.Resumed && !hadTriggers:
 		return advise(err, "the cache goes on as before, but may lack some keys; run the command again, or without --keys to leave them")
 	}

@@ -142,8 +142,8 @@ func (c *cli) warnOfEmptySteps(p api.Rollout) {
 	}
 }
 
-// warnOfUnreached names the lost instances that a rollout has left behind. It also asks for the instances, because a
-// rollout knows nothing of lost ones before an upgrade is finished.
+// warnOfUnreached names the lost instances that a rollout has left behind. It also asks for the instances, because
+// some may have been lost before the rollout began.
 func (c *cli) warnOfUnreached(ctx context.Context, p api.Rollout) {
 	if p.State != api.RolloutSucceeded {
 		return

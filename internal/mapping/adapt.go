@@ -40,13 +40,12 @@ func ActiveParts[T any](m *Mapping, key []T) []T {
 	return active
 }
 
-// Adapt is [Spec.Follow], except that an adopted cache goes on for as long as any of its templates can be rendered. It adapts only in
-// ways that the nodes of the given level can follow.
-func (s Spec) Adapt(was, now []Column, level int) Followed {
-	return s.KeepKeyForms(was, s.adaptTemplates(was, now, level), level)
+// Adapt is [Spec.Follow], except that an adopted cache goes on for as long as any of its templates can be rendered.
+func (s Spec) Adapt(was, now []Column) Followed {
+	return s.KeepKeyForms(was, s.adaptTemplates(was, now))
 }
 
-func (s Spec) adaptTemplates(was, now []Column, level int) Followed {
+func (s Spec) adaptTemplates(was, now []Column) Followed {
 	strict := s.Follow(was, now)
 	if s.Mode != Invalidate {
 		return strict
@@ -64,7 +63,7 @@ func (s Spec) adaptTemplates(was, now []Column, level int) Followed {
 		after, err = Compile(s, 0, now)
 	}
 	before, unusable := Compile(s, 0, was)
-	if err != nil || unusable != nil || after.MinLevel() > max(level, before.MinLevel()) {
+	if err != nil || unusable != nil {
 		return strict
 	}
 

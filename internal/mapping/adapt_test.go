@@ -34,7 +34,7 @@ func TestAdapt_NoChangeOfAKeyColumnStopsAnAdoptedCache(t *testing.T) {
 
 		for _, to := range slices.Concat(typesOfKeys, unusable) {
 			now := tableWithKeyOf(to)
-			got := spec.Adapt(was, now, LevelKeyForms)
+			got := spec.Adapt(was, now)
 			m, err := Compile(spec, 0, got.Columns)
 			if got.Changed != "" || err != nil {
 				t.Fatalf("%s to %s stops the cache: %s %v", from, to, got.Changed, err)
@@ -49,15 +49,12 @@ func TestAdapt_NoChangeOfAKeyColumnStopsAnAdoptedCache(t *testing.T) {
 			if spec.Follow(was, now).Changed != "" && got.Need == "" {
 				t.Errorf("%s to %s causes no repair", from, to)
 			}
-			again := spec.Adapt(got.Columns, now, LevelKeyForms)
+			again := spec.Adapt(got.Columns, now)
 			if again.Changed != "" || again.Need != "" && !slices.Equal(again.Columns, got.Columns) {
 				t.Errorf("%s to %s: the next check causes another repair", from, to)
 			}
-			if back := spec.Adapt(got.Columns, was, LevelKeyForms); isMigrated(back.Columns) || got.Inactive != "" && back.Need == "" {
+			if back := spec.Adapt(got.Columns, was); isMigrated(back.Columns) || got.Inactive != "" && back.Need == "" {
 				t.Errorf("%s to %s and back: got %+v, want plain columns and a repair", from, to, back)
-			}
-			if isMigrated(spec.Adapt(was, now, LevelKeep).Columns) {
-				t.Errorf("%s to %s stores columns that the last release cannot use", from, to)
 			}
 		}
 	}

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// narrowKeyColumnsMax is the largest number of columns of a key in release f84cec7.
+// narrowKeyColumnsMax is the largest number of columns of a simple key.
 const narrowKeyColumnsMax = 4
 
-// Broad reports whether the mapping has keys or columns that need LevelKeys. It lets a caller prefer the simpler kinds of keys.
+// Broad reports whether the mapping has other than the simplest kinds of keys and columns. It lets a caller prefer those.
 func (m *Mapping) Broad() bool {
 	predicate := func(p Predicate) bool { return p.Column.Zerofill() && len(p.Values) > 0 }
 	list := func(l *List) bool { return l.Rows.Broad() || slices.ContainsFunc(l.Order, Column.Zerofill) }
@@ -22,17 +22,6 @@ func (m *Mapping) Broad() bool {
 		slices.ContainsFunc(slices.Concat(m.primaryKey, m.columns), Column.Zerofill) ||
 		slices.ContainsFunc(m.where, predicate) ||
 		slices.ContainsFunc(m.watched, list)
-}
-
-// hasShardSettings reports whether the specification has settings that need LevelShards.
-func (s Spec) hasShardSettings() bool {
-	return s.Database != "" || s.Sharded || len(s.Prefixes) > 0 || len(s.MayBeAbsent) > 0 || s.OnWrongType == WrongTypeIgnore
-}
-
-// hasSpelledKeys reports whether the mapping has keys that need LevelShards.
-func (m *Mapping) hasSpelledKeys() bool {
-	hasBackslash := func(text string) bool { return strings.Contains(text, `\`) }
-	return m.standsIn || slices.ContainsFunc(m.templates, template.spelled) || slices.ContainsFunc(m.spec.Templates(), hasBackslash)
 }
 
 // narrowPrimaryKey returns the number of primary-key columns to which narrowKeyColumnsMax applies. It never applied to

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestBroad_IsTrueOnlyForWhatTheLastReleaseRefused(t *testing.T) {
+func TestBroad_IsFalseOnlyForTheSimplestKeys(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		columnType, collation, fold string

@@ -12,7 +12,6 @@ import (
 type Mapping struct {
 	spec        Spec
 	revision    uint64
-	specLevel   int // of the specification as it was declared, before lists changed its columns
 	primaryKey  []Column
 	keyColumns  []keyColumn
 	keyIsPK     bool
@@ -90,7 +89,6 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 		byName[c.Name] = c
 	}
 	m := &Mapping{spec: spec, revision: revision, guardPrefix: spec.guardPrefix(), fold: spec.Fold != "", optional: spec.optional(), compact: spec.Codec >= codecCompact}
-	m.specLevel = spec.MinLevel()
 	m.table = columns
 	m.zone = spec.resolveZone(&f)
 	m.standsIn = spec.Mode == Invalidate && len(PrimaryKeyOf(columns)) == 0

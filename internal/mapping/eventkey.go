@@ -7,15 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// The application chooses the keys of an adopted cache, so a text in them may be as long as an index allows, and a date may be zero. The
-// nodes of level 9 cannot read the events of such keys, even if they are short.
+// The application chooses the keys of an adopted cache, so a text in them may be as long as an index allows, and a date may be zero.
 
 const (
 	adoptedTextRunesMax = 3_072
-	// level9KeyBytesMax is the length of the longest event key that those nodes accept.
-	level9KeyBytesMax = 1_280
-
-	zeroDate = "0000-00-00"
+	zeroDate            = "0000-00-00"
 )
 
 // Some triggers cut the values of a key to these lengths.
@@ -44,23 +40,10 @@ func (c *keyColumn) isZeroDate(value string) bool {
 	return isDate && strings.HasPrefix(value, zeroDate) && value == zeroDate+c.examplePart()[len(zeroDate):]
 }
 
-// WhyNoEvent returns why nodes that accept event keys of a given length cannot take one, or "".
+// WhyNoEvent returns why an event key is longer than a limit allows, or "".
 func (m *Mapping) WhyNoEvent(key string, bytesMax int) string {
 	if len(key) > bytesMax {
 		return fmt.Sprintf("its key has %d bytes, and at most %d are allowed", len(key), bytesMax)
-	}
-	isOrdinary := len(key) <= keyTextRunesMax && !strings.Contains(key, zeroDate)
-	if isOrdinary || bytesMax > level9KeyBytesMax {
-		return ""
-	}
-
-	tuple, _ := DecodeKey(key) // an invalid key has no parts
-	for i, part := range tuple[:min(len(tuple), len(m.keyColumns))] {
-		c := &m.keyColumns[i]
-		isLong := c.class == keyText && utf8.RuneCountInString(part) > keyTextRunesMax
-		if isLong || c.isZeroDate(part) {
-			return fmt.Sprintf("key column %s has a zero date or more than %d characters, which needs a finished upgrade", c.Name, keyTextRunesMax)
-		}
 	}
 	return ""
 }

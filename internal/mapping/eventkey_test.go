@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// Until an upgrade is finished, the last release may have to deliver each event.
-func TestWhyNoEvent_KeepsFromLevel9WhatItCannotRead(t *testing.T) {
+func TestWhyNoEvent_AcceptsLongTextsAndZeroDates(t *testing.T) {
 	t.Parallel()
 	token, day := NewColumn("token", "varchar(512)", false), NewColumn("day", "date", false)
 	token.Collation, token.KeyPart, day.KeyPart = "utf8mb4_bin", 1, 2
@@ -17,10 +16,10 @@ func TestWhyNoEvent_KeepsFromLevel9WhatItCannotRead(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		characters    int
-		day           string
-		hasKey, isOld bool
-	}{{255, "2024-02-29", true, true}, {256, "2024-02-29", true, false}, {1, zeroDate, true, false}, {513, "2024-02-29", false, false}} {
+		characters int
+		day        string
+		hasKey     bool
+	}{{255, "2024-02-29", true}, {256, "2024-02-29", true}, {1, zeroDate, true}, {513, "2024-02-29", false}} {
 		tuple, why := m.RowKey([]Cell{{Bytes: []byte(strings.Repeat("t", c.characters))}, {Bytes: []byte(c.day)}})
 		if (tuple != nil) != c.hasKey {
 			t.Errorf("%+v: got %q, %s", c, tuple, why)
@@ -29,9 +28,9 @@ func TestWhyNoEvent_KeepsFromLevel9WhatItCannotRead(t *testing.T) {
 			continue
 		}
 
-		before, after := m.WhyNoEvent(m.EventKey(tuple), level9KeyBytesMax), m.WhyNoEvent(m.EventKey(tuple), longKeyBytesMax)
-		if (before == "") != c.isOld || after != "" {
-			t.Errorf("%+v: level 9 says %q, and level 10 says %q", c, before, after)
+		key := m.EventKey(tuple)
+		if fits, tooLong := m.WhyNoEvent(key, len(key)), m.WhyNoEvent(key, len(key)-1); fits != "" || tooLong == "" {
+			t.Errorf("%+v: got %q at the limit and %q above it, want a reason only above it", c, fits, tooLong)
 		}
 	}
 }

@@ -60,22 +60,12 @@ func (s Spec) Follow(was, now []Column) Followed {
 			needs = append(needs, describeChange(old, c))
 		}
 	}
-	followed, err := Compile(s, 0, merged)
-	if err != nil {
+	if _, err := Compile(s, 0, merged); err != nil {
 		reason := err.Error()
 		if invalid, ok := errors.AsType[*InvalidError](err); ok {
 			reason = invalid.Faults[0].Field + " " + invalid.Faults[0].Reason
 		}
 		return Followed{Columns: was, Changed: s.changed(now, reason)}
-	}
-	if followed.standsIn && len(PrimaryKeyOf(columnsOf(was, ""))) > 0 { // an earlier release may have to read this record
-		return Followed{Columns: was, Changed: s.changed(now, "it has lost its primary key")}
-	}
-	if followed.Broad() { // only a command of a user may end the way back to an earlier release
-		if before, err := Compile(s, 0, was); err == nil && !before.Broad() {
-			const reason = "a column has got a type or collation that earlier versions of Quiesce cannot follow"
-			return Followed{Columns: was, Changed: s.changed(now, reason)}
-		}
 	}
 	return Followed{Columns: merged, Need: strings.Join(needs, "; ")}
 }

@@ -89,3 +89,13 @@ func TestFollow_GoesOnWhereKeysAndTextsStayAndSaysElseWhatToDo(t *testing.T) {
 		t.Errorf("a key column that ignores case: %+v", got)
 	}
 }
+
+func TestFollow_LongerBinaryKeyNeedsNothing(t *testing.T) {
+	t.Parallel()
+	spec := keyedSpec("page:{a}", "varbinary(200)")
+	for _, types := range [][2]string{{"varbinary(200)", "varbinary(255)"}, {"varbinary(255)", "varbinary(400)"}, {"varbinary(200)", "varbinary(400)"}} {
+		if got := spec.Adapt(keyedColumns("", types[0]), keyedColumns("", types[1])); got.Changed != "" || got.Need != "" {
+			t.Errorf("%s to %s: got %+v, want a cache that goes on", types[0], types[1], got)
+		}
+	}
+}

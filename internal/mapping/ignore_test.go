@@ -49,12 +49,9 @@ func TestIgnoreChanges_FollowsARenameAndOutlivesItsColumn(t *testing.T) {
 	}
 }
 
-func TestIgnoreChanges_NeedsNewNodesAndIsCopied(t *testing.T) {
+func TestIgnoreChanges_IsCopied(t *testing.T) {
 	t.Parallel()
 	spec := ignoringSpec("big")
-	if spec.MinLevel() != LevelZones || ignoringSpec().MinLevel() >= LevelZones {
-		t.Error("only a specification with the setting must be kept from earlier releases")
-	}
 	m := compile(t, spec, orders)
 	spec.IgnoreChanges[0] = "note"
 	if got := m.Spec().IgnoreChanges; !slices.Equal(got, []string{"big"}) {

@@ -52,8 +52,8 @@ func (r Respelling) String() string {
 }
 
 // KeepKeyForms adds the declared types to the result of a migration, as far as they matter for the keys. If a key has another form
-// than it was declared with, the result has [Followed].Inactive. It stores only what the nodes of the given level know.
-func (s Spec) KeepKeyForms(was []Column, next Followed, level int) Followed {
+// than it was declared with, the result has [Followed].Inactive.
+func (s Spec) KeepKeyForms(was []Column, next Followed) Followed {
 	if s.Mode != Invalidate || next.Changed != "" || len(next.Columns) == 0 {
 		return next
 	}
@@ -68,15 +68,10 @@ func (s Spec) KeepKeyForms(was []Column, next Followed, level int) Followed {
 	}
 
 	change, isRespelled := s.Respelled(marked)
-	if isRespelled && level < LevelRecovery {
-		return Followed{Columns: was, Changed: s.changed(next.Columns, change.String())}
-	}
 	if isRespelled {
 		next.Inactive = strings.TrimSuffix(CodeRespelled+change.String()+"; "+next.Inactive, "; ")
 	}
-	if level >= LevelKeyForms {
-		next.Columns = marked
-	}
+	next.Columns = marked
 
 	// The keys in the declared form have missed all changes while they were not invalidated, deletions too.
 	if _, wasRespelled := s.Respelled(was); wasRespelled && !isRespelled {

@@ -11,11 +11,11 @@ func specWithKey(template string, columns []Column) Spec {
 }
 
 // migrate returns the specification for the first of some types, and the result of changing the column to each of the others.
-func migrate(template string, level int, types ...string) (Spec, Followed) {
+func migrate(template string, types ...string) (Spec, Followed) {
 	result := Followed{Columns: tableWithKeyOf(types[0])}
 	spec := specWithKey(template, result.Columns)
 	for _, next := range types[1:] {
-		result = spec.Adapt(result.Columns, tableWithKeyOf(next), level)
+		result = spec.Adapt(result.Columns, tableWithKeyOf(next))
 	}
 	return spec, result
 }
@@ -57,31 +57,21 @@ func TestAdapt_KeyInAnotherFormNeedsAPerson(t *testing.T) {
 		{template: "k:{k:uuid}", types: []string{"varbinary(16)", "binary(16)"}},
 		{template: "k:{k}", types: []string{shortText, "varbinary(60)", longText}},
 	} {
-		spec, got := migrate(c.template, LevelKeyForms, c.types...)
+		spec, got := migrate(c.template, c.types...)
 		change, _ := spec.Respelled(got.Columns)
 		if got.Changed != "" || change.WasKey != c.was || change.NowKey != c.now || (got.Inactive != "") != (c.was != "") {
 			t.Errorf("%s, %q: got %+v and %+v, want the keys %q and %q", c.template, c.types, got, change, c.was, c.now)
 		}
 
-		again := spec.Adapt(got.Columns, tableWithKeyOf(c.types[len(c.types)-1]), LevelKeyForms)
+		again := spec.Adapt(got.Columns, tableWithKeyOf(c.types[len(c.types)-1]))
 		if !slices.Equal(again.Columns, got.Columns) {
 			t.Errorf("%s, %q: the next check changes the columns to %+v", c.template, c.types, again.Columns)
 		}
 	}
 }
 
-func TestAdapt_KeyInAnotherFormStoresNothingAboveTheLevel(t *testing.T) {
-	_, got := migrate("k:{k}", LevelRecovery, exactText, "varbinary(60)")
-	if got.Changed != "" || got.Inactive == "" || got.Columns[0].Declared != "" {
-		t.Errorf("got %+v, want a doubt without the declared types", got)
-	}
-	if _, got := migrate("k:{k}", LevelKeep, exactText, "varbinary(60)"); got.Changed == "" || got.Inactive != "" {
-		t.Errorf("got %+v, want a cache that stops", got)
-	}
-}
-
 func TestAdapt_KeysInLowerCaseOutlastTheirCollation(t *testing.T) {
-	spec, got := migrate("k:{k}", LevelKeyForms, shortText, exactText, "varchar(200)/utf8mb4_bin")
+	spec, got := migrate("k:{k}", shortText, exactText, "varchar(200)/utf8mb4_bin")
 	m, err := Compile(spec, 0, got.Columns)
 	if err != nil {
 		t.Fatal(err)

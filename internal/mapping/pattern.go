@@ -93,15 +93,6 @@ func isTemporary(table string) bool {
 	return slices.ContainsFunc(temporaryPrefixes, func(prefix string) bool { return strings.HasPrefix(table, prefix) })
 }
 
-// hasNewPattern reports whether the nodes of release ef3ac436 would take other tables for the shards.
-func (s Spec) hasNewPattern() bool {
-	isNew := func(skipped string) bool {
-		source, _, hasColon := strings.Cut(skipped, ":")
-		return isNumbered(skipped) || (hasColon && slices.Contains(s.AllSources(), source))
-	}
-	return s.Sharded && (isNumbered(s.Database) || isNumbered(s.Table) || slices.ContainsFunc(s.SkipTables, isNew))
-}
-
 // InLowerCase returns the specification for a server that keeps the names of databases and tables in lower case.
 func (s Spec) InLowerCase() Spec {
 	s.Database = strings.ToLower(s.Database)

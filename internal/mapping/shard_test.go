@@ -81,17 +81,6 @@ func TestNumbered_IsOfferedIfItMatchesTheSameTables(t *testing.T) {
 	}
 }
 
-func TestZoned_CoversPatternsThatTheLastReleaseWouldMisread(t *testing.T) {
-	for _, c := range []struct {
-		table, skipped string
-		want           bool
-	}{{"o_*", "o_bak", false}, {"o_*", "a:b", false}, {"o_{n}", "o_1", true}, {"o_*", "o_19{n}", true}, {"o_*", "main:o_1", true}} {
-		if spec := (Spec{Source: "main", Sharded: true, Table: c.table, SkipTables: []string{c.skipped}}); (spec.MinLevel() == LevelZones) != c.want {
-			t.Errorf("table %q that skips %q: got zoned %t, want %t", c.table, c.skipped, !c.want, c.want)
-		}
-	}
-}
-
 func TestFollow_KeyHasTheIntegersOfBothTypes(t *testing.T) {
 	spec := Spec{Source: "s", Target: "t", Table: "o", PrimaryKey: []string{"id"}, Key: "o:{id}", Mode: Invalidate}
 	table := func(kind string) []Column {

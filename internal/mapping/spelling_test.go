@@ -42,8 +42,8 @@ func TestSpelling_WritesAndReadsBytesAsTheApplicationDoes(t *testing.T) {
 			t.Fatal(err)
 		}
 		tuple, why := m.RowKey([]Cell{{Bytes: []byte(c.value)}})
-		if why != "" || m.Key(tuple) != c.key || m.MinLevel() != LevelShards {
-			t.Fatalf("%s has the tuple %q (%s), want the key %s and the newest level", c.template, tuple, why, c.key)
+		if why != "" || m.Key(tuple) != c.key {
+			t.Fatalf("%s has the tuple %q (%s), want the key %s", c.template, tuple, why, c.key)
 		}
 		if parsed, ok := m.Parse(c.key); !ok || !slices.Equal(parsed, tuple) {
 			t.Errorf("%s is read as %q, want %q", c.key, parsed, tuple)

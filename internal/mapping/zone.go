@@ -1,7 +1,6 @@
 package mapping
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,14 +10,6 @@ import (
 
 // Zone returns the zone of the mapping's DATETIME and DATE columns, or nil if it declares none.
 func (m *Mapping) Zone() *time.Location { return m.zone }
-
-// hasZoneSettings reports whether the specification has settings that need LevelZones.
-func (s Spec) hasZoneSettings() bool {
-	hasNewFormat := func(c ColumnSpec) bool { return c.Format == FormatRFC3339 }
-	embedsNewFormat := func(e Embed) bool { return slices.ContainsFunc(e.Columns, hasNewFormat) }
-	hasNewField := s.Zone != "" || len(s.IgnoreChanges) > 0 || s.hasNewPattern() || len(s.Parents) > 0
-	return hasNewField || slices.ContainsFunc(s.Columns, hasNewFormat) || slices.ContainsFunc(s.Embed, embedsNewFormat)
-}
 
 // resolveZone returns nil if the specification has no zone, or a wrong one.
 func (s Spec) resolveZone(f *faults) *time.Location {

@@ -34,8 +34,8 @@ func TestZone_AppliesToFormattedLocalTimes(t *testing.T) {
 			t.Fatal(err)
 		}
 		w, err := m.Render([]string{"1"}, &Row{Key: []string{"1"}, Values: []Cell{{Bytes: []byte(c.cell)}}}, 1)
-		if string(w.Value) != c.want || !m.CouldWrite(0, w.Value) || m.MinLevel() != LevelZones {
-			t.Errorf("%+v: got %s, %v; want %s, which CouldWrite accepts, from a zoned spec", c, w.Value, err, c.want)
+		if string(w.Value) != c.want || !m.CouldWrite(0, w.Value) {
+			t.Errorf("%+v: got %s, %v; want %s, which CouldWrite accepts", c, w.Value, err, c.want)
 		}
 	}
 }

@@ -1,13 +1,10 @@
 package page
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -48,11 +45,6 @@ func (p *Page) removeCache(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name := r.PostFormValue("name")
-	cleanup, err := strconv.ParseUint(cmp.Or(r.PostFormValue("cleanup"), "0"), 10, 64)
-	if err != nil {
-		write(w, incompleteForm())
-		return
-	}
 	rd := &reader{ctx: r.Context(), call: call, query: r.PostForm}
 	found := removalPlan(rd)
 	if found == nil || found["HasTriggers"] == true {
@@ -60,8 +52,7 @@ func (p *Page) removeCache(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	stored, _ := json.Marshal(found["Spec"]) // it was read from JSON
-	wantsKeys := r.PostForm.Has("keys") || cleanup != 0
-	request := removal.Request{Name: name, Spec: mapping.SpecOf(stored), Keys: wantsKeys && found["OwnsKeys"] == true, Cleanup: cleanup}
+	request := removal.Request{Name: name, Spec: mapping.SpecOf(stored), Keys: r.PostForm.Has("keys") && found["OwnsKeys"] == true}
 
 	remover := rd.remover()
 	begun, err := remover.Begin(r.Context(), request)
@@ -71,12 +62,9 @@ func (p *Page) removeCache(w http.ResponseWriter, r *http.Request) {
 	}
 
 	formerKeysStay, err := remover.Finish(r.Context(), begun)
-	unfinished, isUnfinished := errors.AsType[*removal.UnfinishedError](err)
 	switch {
 	case errors.Is(err, errStillRemoving):
 		redirect(w, link("caches", "removing", name))
-	case isUnfinished:
-		redirect(w, link("remove", "name", name, "cleanup", fmt.Sprint(unfinished.Cleanup)))
 	case err != nil:
 		write(w, notRemoved(err, name))
 	case formerKeysStay:
@@ -88,11 +76,9 @@ func (p *Page) removeCache(w http.ResponseWriter, r *http.Request) {
 
 // leftAfterRemoval says what a failed removal has left of a cache.
 var leftAfterRemoval = map[removal.State]string{
-	removal.Unchanged:      "Nothing was changed.",
-	removal.Removing:       "The leader goes on with the removal.",
-	removal.Resumed:        "The cache goes on as before, but may lack some keys.",
-	removal.Paused:         "The cache may still be paused. Remove it again, or resume it.",
-	removal.FormerKeysLeft: "The cache is paused, and only its former keys are left. Remove it again.",
+	removal.Unchanged: "Nothing was changed.",
+	removal.Removing:  "The leader goes on with the removal.",
+	removal.Resumed:   "The cache goes on as before, but may lack some keys.",
 }
 
 // notRemoved returns the screen for a removal that has failed.
@@ -108,15 +94,12 @@ func notRemoved(err error, name string) view {
 	return v
 }
 
-// remover returns a remover that waits only a few seconds for all its cleanups together.
+// remover returns a remover that waits only a few seconds.
 func (r *reader) remover() removal.Remover {
 	deadline := time.Now().Add(cleanupAwaitedFor)
 	return removal.Remover{
 		Call: func(_ context.Context, method, path string, body, answer any) error {
 			return r.send(method, path, body, answer)
-		},
-		Await: func(_ context.Context, id uint64, _ api.NewCleanup) (api.Cleanup, error) {
-			return r.awaitCleanup(id, deadline)
 		},
 		AwaitRemoval: func(_ context.Context, name string) error { return r.awaitRemoval(name, deadline) },
 		IsRefusal: func(err error, code api.Code) bool {
@@ -144,20 +127,4 @@ func (r *reader) awaitRemoval(name string, deadline time.Time) error {
 		}
 	}
 	return errStillRemoving
-}
-
-// awaitCleanup returns a cleanup when it has ended, or at the deadline.
-func (r *reader) awaitCleanup(id uint64, deadline time.Time) (api.Cleanup, error) {
-	for {
-		var now api.Cleanup
-		err := r.send(http.MethodGet, removal.CleanupPath(id), nil, &now)
-		if err != nil || removal.HasEnded(now) || time.Now().After(deadline) {
-			return now, err
-		}
-		select {
-		case <-time.After(cleanupAskedEvery):
-		case <-r.ctx.Done():
-			return now, r.ctx.Err()
-		}
-	}
 }

@@ -133,7 +133,7 @@ func (r *Replica) Restore(ctx context.Context, stream io.Reader, o RestoreOption
 		return Restored{}, &RefusedError{Code: CodeBackupForeign, Detail: fmt.Sprintf("the backup is of %s, and this is %s: to replace the state of this "+
 			"cluster with it, run quiesce backup restore FILE --foreign --reason TEXT", originText(header.Origin), clusterText(own, r.cfg.Cluster))}
 	}
-	level := min(header.NodeLevel, fsm.Level)
+	level := min(max(header.NodeLevel, fsm.LevelMin), fsm.Level)
 	if _, err := r.allowedLevel(level); err != nil {
 		return Restored{}, err
 	}
@@ -245,9 +245,8 @@ func (r *Replica) restore(job *restoration) error {
 	if of := job.into.Of.Cluster; of != r.stores.Identity().ClusterID {
 		origin = cmp.Or(of, "unknown")
 	}
-	level := r.LevelInUse()
 	r.machine.view(func(present *fsm.State, _ uint64) {
-		job.state.SucceedClaims(present, origin, level)
+		job.state.SucceedClaims(present, origin)
 		job.into.Caches = job.state.CacheChanges(present)
 		job.into.Tokens, err = job.state.SucceedWithTokens(present, job.how.AuditEntry, job.how.Tokens)
 	})

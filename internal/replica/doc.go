@@ -32,7 +32,8 @@
 //	R10 Only nodes that the leader expects, or that an operator admits, become members.
 //	    (TestJoin_OnlyWhoIsExpectedOrAdmitted)
 //	R11 The leader logs nothing that the nodes before an upgrade could not read, until an operator finishes the upgrade
-//	    or uses a new feature. (TestUpgrade_KeepsTheLevelUntilAnOperatorActs)
+//	    or uses a new feature. It raises a cluster that is older than the last release to that release's level, and does no work
+//	    beside a member that is older still. (TestUpgrade_KeepsTheLevelUntilAnOperatorActs, TestUpgrade_LeaderWaitsForAMemberThatIsTooOld)
 //
 // # Copied data folders
 //

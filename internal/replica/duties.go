@@ -46,7 +46,8 @@ func (r *Replica) Assign(tasks []Task, sources, targets []fsm.NodeServer) {
 }
 
 // runTasks runs the tasks, and after each Assign the new ones, until ctx ends.
-func (r *Replica) runTasks(ctx context.Context) error {
+func (r *Replica) runTasks(ctx context.Context, l *leadership) error {
+	r.awaitLevelMin(ctx, l)
 	for d := &r.duties; ctx.Err() == nil; {
 		assigned, cancel := context.WithCancel(ctx)
 		var running sync.WaitGroup

@@ -32,6 +32,8 @@ type leadership struct {
 	ended   chan struct{} // closed when the term has ended here
 	rounds  chan chan error
 
+	hasLevelMin atomic.Bool // see reachLevelMin
+
 	clockMu sync.Mutex
 	base    uint64    // cluster time of the state at TermStart
 	since   time.Time // when that was, by the monotonic clock
@@ -165,7 +167,7 @@ func (r *Replica) serve(ctx context.Context) error {
 	group.Go(func() error { return r.tick(ctx, l) })
 	group.Go(func() error { return r.promote(ctx, l) })
 	group.Go(func() error { return r.publishSelf(ctx, l) })
-	group.Go(func() error { return r.runTasks(ctx) })
+	group.Go(func() error { return r.runTasks(ctx, l) })
 	group.Go(func() error { return r.untilDivided(ctx) })
 	return group.Wait() // no other function returns an error before ctx ends
 }

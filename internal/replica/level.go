@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/feature"
 )
 
 // A command that a node does not know would stop that node. So the leader logs only commands of the level that is in use
@@ -97,9 +96,9 @@ func (r *Replica) levels() levels {
 func (r *Replica) Level() int {
 	l := r.levels()
 	if l.unpublished > 0 {
-		return 0
+		return fsm.LevelMin
 	}
-	return min(l.lowest, l.inUse)
+	return max(fsm.LevelMin, min(l.lowest, l.inUse))
 }
 
 // LevelInUse is like [Replica.Level], but leaves out the members that have not published a level yet, as in a cluster that
@@ -114,7 +113,7 @@ func (r *Replica) putNode(ctx context.Context, l *leadership, n fsm.Node) error 
 			now.unpublished--
 		}
 	})
-	p.uses, p.marked = now.inUse, p.level >= feature.Level3 && (now.marked || now.unpublished <= 0)
+	p.uses, p.marked = now.inUse, now.marked || now.unpublished <= 0
 	n.Version = p.String()
 	_, err := r.propose(ctx, l, []fsm.Op{{Command: fsm.PutNode{Node: n}}})
 	return err
@@ -133,7 +132,7 @@ func (r *Replica) keepLevelInUse(ctx context.Context, l *leadership) error {
 // refuseTooOld returns the refusal for a node that cannot read what the cluster logs.
 func (r *Replica) refuseTooOld(n fsm.Node) error {
 	p, now := parsePublished(n.Version), r.levels()
-	if !now.marked || p.level >= now.inUse {
+	if p.level >= fsm.LevelMin && (!now.marked || p.level >= now.inUse) {
 		return nil
 	}
 	return &RefusedError{Code: CodeOlderVersion, Detail: fmt.Sprintf(
@@ -227,24 +226,12 @@ func (r *Replica) fitLevel(ctx context.Context, l *leadership, ops []fsm.Op) ([]
 	if needed <= r.levels().inUse { // a member has only just joined
 		return fitted, nil
 	}
-	asked := slices.IndexFunc(fitted, func(op fsm.Op) bool { return op.Level() == needed && !sentUnasked(op) })
-	if asked < 0 {
-		return nil, refuseOlder("this operation waits until the upgrade is finished: quiesce upgrade finish")
-	}
+	asked := slices.IndexFunc(fitted, func(op fsm.Op) bool { return op.Level() == needed })
 	record := fsm.RecordAudit{Action: ActionFinishUpgrade, Reason: "a new feature was used", WallMs: uint64(time.Now().UnixMilli())}
 	if err := r.raiseLevel(ctx, l, needed, fsm.Op{Command: record, By: fsm.Caller{Token: ops[asked].By.Token}}); err != nil {
 		return nil, errors.Join(ErrNotApplied, err)
 	}
 	return opsFor(ops, r.Level()), nil
-}
-
-// sentUnasked reports whether applications or the leader send the op although nobody has chosen a new feature.
-func sentUnasked(op fsm.Op) bool {
-	switch op.Command.(type) {
-	case fsm.ReportHealth, fsm.ConfirmLock, fsm.RepeatEvents, fsm.EndRepeatBatches, fsm.BeginRemoval, fsm.EndRemoval:
-		return true
-	}
-	return false
 }
 
 func opsFor(ops []fsm.Op, level int) []fsm.Op {
@@ -286,11 +273,17 @@ func (r *Replica) raiseLevel(ctx context.Context, l *leadership, needed int, wit
 	if err != nil || needed <= r.levels().inUse {
 		return err
 	}
-	own := r.node()
-	own.Version = published{version: r.cfg.Version, level: fsm.Level, uses: allowed, marked: true}.String()
-	if _, err := r.propose(ctx, l, append([]fsm.Op{{Command: fsm.PutNode{Node: own}}}, with...)); err != nil {
+	if err := r.storeLevelInUse(ctx, l, allowed, with...); err != nil {
 		return err
 	}
 	r.log.Info("the upgrade is finished; older versions cannot run in this cluster any more", "level", allowed)
 	return nil
+}
+
+// storeLevelInUse logs the level in the leader's own row, together with the ops. The caller must have called beginChange.
+func (r *Replica) storeLevelInUse(ctx context.Context, l *leadership, level int, with ...fsm.Op) error {
+	own := r.node()
+	own.Version = published{version: r.cfg.Version, level: fsm.Level, uses: level, marked: true}.String()
+	_, err := r.propose(ctx, l, append([]fsm.Op{{Command: fsm.PutNode{Node: own}}}, with...))
+	return err
 }

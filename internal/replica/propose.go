@@ -33,6 +33,9 @@ func (r *Replica) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, err
 	if lead == nil || !lead.open.Load() {
 		return nil, r.notLeading()
 	}
+	if err := r.reachLevelMin(ctx, lead); err != nil {
+		return nil, err
+	}
 	return r.propose(ctx, lead, ops)
 }
 

@@ -70,15 +70,11 @@ func TestLevel_OlderMemberGetsNeitherNewFieldsNorANewerBackup(t *testing.T) {
 	}
 	var member fsm.Node
 	n.View(func(s *fsm.State) { s.Nodes(func(v fsm.Node) bool { member = v; return false }) })
-	member.Version = "0.9;level=0"
+	member.Version = fmt.Sprint("0.9;level=", fsm.LevelMin)
 	c.must(n, fsm.Op{Command: fsm.PutNode{Node: member}})
 
-	c.must(n, sentBy(1, fsm.Op{Command: fsm.PutService{Name: "v"}}))
-	n.View(func(s *fsm.State) {
-		if v, _ := s.Service("v"); v.Creator != 0 {
-			t.Errorf("the row has a field that the member cannot read: %+v", v)
-		}
-	})
+	c.must(n, fsm.Op{Command: withNewOptionalField})
+	wantNoNewField(t, n)
 	var refused *replica.RefusedError
 	if _, err := n.Restore(t.Context(), &saved, replica.RestoreOptions{}); !errors.As(err, &refused) || refused.Code != replica.CodeOlderVersion {
 		t.Errorf("restore: %v", err)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/transport"
 )
@@ -69,13 +68,10 @@ func (r *Replica) Survey(ctx context.Context, q reach.Question) reach.Survey {
 
 func (r *Replica) askProbe(ctx context.Context, n fsm.Node, q reach.Question) (report reach.Report, answered bool) {
 	var err error
-	switch {
-	case n.ID == r.cfg.NodeID:
+	if n.ID == r.cfg.NodeID {
 		report, err = r.answerProbe(ctx, r.self(), q)
-	case parsePublished(n.Version).level >= feature.Level3:
+	} else {
 		report, err = ask[reach.Report](ctx, r.transport, Peer{ID: n.ID, Addr: r.addresses.locate(n.ID, n.PeerAddr)}, callProbe, q)
-	default:
-		return report, false
 	}
 	return report, err == nil
 }

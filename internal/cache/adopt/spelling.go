@@ -168,10 +168,7 @@ func (s *Scout) logSpellings(ctx context.Context, m fsm.Mapping, byLabel map[str
 	logged := s.shardsByLabel(m.Name, mapping.SpecOf(m.Spec))
 	for spelling, label := range found {
 		switch shards := logged[label]; {
-		case len(shards) == 0 || shards[0].Spelling == spelling:
-		case shards[0].Spelling == "":
-			known.doubt = "keys spell the shard " + label + " as " + spelling + ", so no change removes them until the upgrade of the nodes is finished"
-			known.next = "quiesce upgrade finish"
+		case len(shards) == 0 || shards[0].Spelling == spelling || shards[0].Spelling == "":
 		default:
 			known.doubt = "keys spell one shard both as " + shards[0].Spelling + " and as " + spelling + ", and no change removes the latter; " +
 				"let the application use one spelling"

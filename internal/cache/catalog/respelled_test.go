@@ -10,7 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/solo"
 )
 
-func TestRespelling_DuringAnUpgradeLastsUntilTheCacheIsDeclaredAgain(t *testing.T) {
+func TestRespelling_WithoutDeclaredTypesLastsUntilTheCacheIsDeclaredAgain(t *testing.T) {
 	t.Parallel()
 	tableWith := func(keyType string, others ...mapping.Column) []mapping.Column {
 		key := mapping.NewColumn("k", keyType, false)
@@ -32,7 +32,8 @@ func TestRespelling_DuringAnUpgradeLastsUntilTheCacheIsDeclaredAgain(t *testing.
 	was, last := tableWith("datetime"), tableWith("datetime(6)", mapping.NewColumn("later", "int", true))
 	declare(was)
 	for _, now := range [][]mapping.Column{tableWith("datetime(6)"), last} {
-		followed := spec.Adapt(was, now, mapping.LevelRecovery)
+		followed := spec.Adapt(was, now)
+		followed.Columns[0].Declared = "" // as a leader of level 8 has stored it
 		columns, inactive, err := storedAfter(stored(), followed)
 		if err != nil {
 			t.Fatal(err)

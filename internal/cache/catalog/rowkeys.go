@@ -118,13 +118,9 @@ func (m Mappings) canonical(rule *mapping.Mapping, k namedKey) (string, error) {
 	k.raw = mapping.ActiveParts(rule, k.raw)
 	tuple, err := rule.Tuple(k.raw)
 
-	// Nearly all keys suit every level, which takes some time to find out.
-	if tuple != nil && rule.WhyNoEvent(rule.EventKey(tuple), fsm.LongPKBytesMax) != "" {
-		key := rule.EventKey(tuple)
-		if why := rule.WhyNoEvent(key, max(fsm.LongPKBytesMax, fsm.PKBytesMaxAt(levelOf(m.log)))); why != "" {
+	if tuple != nil {
+		if why := m.whyNoEvent(rule, rule.EventKey(tuple)); why != "" {
 			err = &mapping.KeyError{Part: -1, Reason: why}
-		} else if m.forRequest && len(key) > api.PKBytesMax {
-			err = &mapping.KeyError{Part: -1, Reason: rule.WhyNoEvent(key, api.PKBytesMax)}
 		}
 	}
 
@@ -147,6 +143,14 @@ func (m Mappings) canonical(rule *mapping.Mapping, k namedKey) (string, error) {
 	return rule.EventKey(tuple), err
 }
 
+// whyNoEvent returns why an event key is too long, or "". A request has a lower limit than the log.
+func (m Mappings) whyNoEvent(rule *mapping.Mapping, key string) string {
+	if m.forRequest {
+		return rule.WhyNoEvent(key, api.PKBytesMax)
+	}
+	return rule.WhyNoEvent(key, fsm.VeryLongPKBytesMax)
+}
+
 func columnNames(columns []mapping.Column) string {
 	names := make([]string, len(columns))
 	for i, c := range columns {
@@ -164,8 +168,8 @@ func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMes
 	if rule.Loose() && len(key) > 0 && len(key) < len(rule.KeyColumns()) {
 		whole, err := m.completeKey(ctx, m.rowsOf(record), rule, key)
 
-		// The result must equal the key of the row's event in a request, which also depends on the level.
-		if len(whole) > api.PKBytesMax || rule.WhyNoEvent(whole, fsm.PKBytesMaxAt(levelOf(m.log))) != "" {
+		// The result must equal the key of the row's event in a request.
+		if len(whole) > api.PKBytesMax {
 			return cmp.Or(rule.UsablePart(whole), whole), err
 		}
 		return whole, err

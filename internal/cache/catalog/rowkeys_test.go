@@ -51,14 +51,6 @@ func TestRequestKeys_ATextThatIsTooLongSparesTheOtherKeys(t *testing.T) {
 	}
 }
 
-// logAtLevel is the log of a cluster whose upgrade may be unfinished.
-type logAtLevel struct {
-	*solo.Log
-	level int
-}
-
-func (l logAtLevel) Level() int { return l.level }
-
 // A wait for a row would end too early if it named the row differently from the row's event.
 func TestKey_OfAPrimaryKeyIsThatOfTheRowsEvent(t *testing.T) {
 	t.Parallel()
@@ -83,12 +75,10 @@ func TestKey_OfAPrimaryKeyIsThatOfTheRowsEvent(t *testing.T) {
 		id, url := strconv.Itoa(length), strings.Repeat("a", length)
 		services.Exec(t, db, "INSERT INTO t VALUES (?, ?)", id, url)
 
-		for _, level := range []int{9, fsm.Level} {
-			mappings := NewMappings(Servers{Sources: map[string]*mysql.Source{"s": source}}, logAtLevel{solo.New("n1"), level}, &mapping.Cache{}, nil)
-			want, _ := mappings.RequestKeys(t.Context(), record, RowKeys{New: raw(id, strconv.Quote(url))}) // the error says that the text is left out
-			if got, err := mappings.Key(t.Context(), record, raw(id)); err != nil || !slices.Equal([]string{got}, want) {
-				t.Errorf("%d characters at level %d: got %.40q and %v, want %.40q", length, level, got, err, want)
-			}
+		mappings := NewMappings(Servers{Sources: map[string]*mysql.Source{"s": source}}, solo.New("n1"), &mapping.Cache{}, nil)
+		want, _ := mappings.RequestKeys(t.Context(), record, RowKeys{New: raw(id, strconv.Quote(url))}) // the error says that the text is left out
+		if got, err := mappings.Key(t.Context(), record, raw(id)); err != nil || !slices.Equal([]string{got}, want) {
+			t.Errorf("%d characters: got %.40q and %v, want %.40q", length, got, err, want)
 		}
 	}
 }

@@ -259,9 +259,9 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 	c.renamed.Store(record.Name, fit.Renamed)
 
 	// An adopted cache adapts when the migration has reached all shards. Until then, each that has the key columns is invalidated.
-	fit.Followed = spec.KeepKeyForms(was, fit.Followed, c.level())
+	fit.Followed = spec.KeepKeyForms(was, fit.Followed)
 	if fit.Uniform != nil {
-		if adapted := spec.Adapt(was, fit.Uniform, c.level()); adapted.Changed == "" {
+		if adapted := spec.Adapt(was, fit.Uniform); adapted.Changed == "" {
 			fit.Followed, fit.Misfits = adapted, nil
 		}
 	}

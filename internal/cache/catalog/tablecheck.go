@@ -260,7 +260,7 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 	followed := mapping.Followed{Columns: was, Changed: spec.TableGone()}
 	switch {
 	case err == nil:
-		followed = spec.Adapt(was, is, c.level())
+		followed = spec.Adapt(was, is)
 		c.renamed.Store(record.Name, spec.RenamedColumn(was, is))
 	case !errors.Is(err, mysql.ErrTableChanged):
 		return nil, nil, err
@@ -306,16 +306,6 @@ func storedAfter(record fsm.Mapping, followed mapping.Followed) (columns []byte,
 		columns = append(columns, '\n')
 	}
 	return columns, inactive, err
-}
-
-// level returns the level of the log that all nodes can follow.
-func (c *TableChecks) level() int { return levelOf(c.log) }
-
-func levelOf(log leader.Store) int {
-	if level := leader.LevelOf(log); level != nil {
-		return level()
-	}
-	return fsm.Level
 }
 
 // presentColumns returns the columns of a mapping's tables. An adopted cache can do without a joined table that is gone.

@@ -27,7 +27,7 @@ func (d *checking) check(ctx context.Context) (err error) {
 	known := d.remembered()
 	knowsColumns := slices.Equal(known.Columns, d.plan.Excluded) && slices.Equal(known.Absent, d.plan.ExcludedAbsent)
 	knowsAmendments := sameSet(known.Tables, d.plan.ExcludedTables) && slices.Equal(known.Renamed, d.plan.Renamed)
-	d.plan.Remembers = (!knowsColumns || !knowsAmendments) && d.canRemember()
+	d.plan.Remembers = !knowsColumns || !knowsAmendments
 	if err := d.compareNewColumns(ctx); err != nil {
 		return err
 	}
@@ -77,11 +77,6 @@ func (d *checking) check(ctx context.Context) (err error) {
 
 	d.plan.Spec, err = json.Marshal(d.spec)
 	return err
-}
-
-// canRemember reports whether the upgrade to nodes that remember exclusions and former keys is finished.
-func (d *checking) canRemember() bool {
-	return d.Log.LevelInUse() >= fsm.Op{Command: fsm.PutCache{Excluded: &fsm.Exclusions{}}}.Level()
 }
 
 // inspect asks whether the mapping fits its table, and whether the accounts of the nodes suffice.
@@ -216,15 +211,12 @@ func (d *checking) keepsRespelledTemplate() bool {
 
 // noteKeys lists the forms of the keys, and warns if the cache needs nodes that have finished their upgrade.
 func (d *checking) noteKeys() {
-	put := fsm.PutMapping{MinLevel: d.spec.MinLevel()}
 	if rule, err := Keys(d.spec, d.table); err == nil {
-		put.MinLevel = max(put.MinLevel, rule.MinLevel())
 		for _, space := range rule.KeySpaces() {
 			d.plan.KeyForms = append(d.plan.KeyForms, api.KeyForm(space))
 		}
 	}
-	command := fsm.PutCache{Mapping: put, Options: fsm.FillOptions{Unchecked: d.plan.InvalidatesExisting}}
-	if d.Log.LevelInUse() < (fsm.Op{Command: command}).Level() {
+	if d.Log.LevelInUse() < d.spec.MinLevel() {
 		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
 	}
 }

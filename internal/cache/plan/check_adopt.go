@@ -141,7 +141,7 @@ func (d *checking) adoptColumn(t adopt.Template) {
 	if t.Column == nil || len(s.Compare) > 0 || s.Encoding == mapping.Hash {
 		return
 	}
-	if !d.canRemember() || d.wasUncompared(t.Text) || slices.Contains(d.exclude, t.Column.Name) {
+	if d.wasUncompared(t.Text) || slices.Contains(d.exclude, t.Column.Name) {
 		return
 	}
 	s.Encoding = mapping.String
@@ -163,12 +163,9 @@ func (d *checking) addLocalTimes(columns []mapping.ColumnSpec) {
 	}
 }
 
-// canCompare reports whether a column of the values should be compared. That it differs is no reason against that, except while a
-// node of release ef3ac436 may lead, which would empty the cache again and again.
+// canCompare reports whether a column of the values should be compared. That it differs is no reason against that.
 func (d *checking) canCompare(c forms.SampledColumn) bool {
-	agreesPlainly := c.Unread == 0 && c.Equal >= c.Differing && c.Plain == c.Equal
-	suitsAllNodes := d.canRemember() || agreesPlainly
-	return c.Understood() && suitsAllNodes && !slices.Contains(d.exclude, c.Spec.Name)
+	return c.Understood() && !slices.Contains(d.exclude, c.Spec.Name)
 }
 
 // noteValues says what is compared and what is not, and all that the examined keys show against the cache.

@@ -39,9 +39,8 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	}
 
 	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
-		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Extended: checked.Extended, Broad: checked.Broad,
-		Qualified: checked.Qualified, Zoned: checked.Zoned, Sources: checked.Sources, IfRevision: plan.Revision, Succession: checked.Succession}}
-	c.Mapping.MinLevel = checked.MinLevel
+		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Sources: checked.Sources,
+		IfRevision: plan.Revision, Succession: checked.Succession, MinLevel: checked.MinLevel}}
 	c.Options.Unchecked = plan.InvalidatesExisting
 	c.AcceptsShards = plan.AcceptsShards
 	if checked.Succession != nil {

@@ -3,8 +3,5 @@
 // [Remover.Begin] drops the triggers, which nodes cannot do, and sends DELETE /v1/caches/NAME. From then on the leader does the work,
 // and [Remover.Finish] only waits and reports. The server builds its cleanups with the functions of this package too.
 //
-// Until an upgrade from 70544487 or earlier is finished, the log cannot hold a removal. Finish then takes the steps itself: see
-// stepwise.go.
-//
 // The package starts no goroutines. Its callers connect to MySQL for the triggers.
 package removal

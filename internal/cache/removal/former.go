@@ -64,13 +64,12 @@ func (r Remover) reportStaying(f FormerKeys) {
 	r.Step("keys", "the former keys %s stay, because %s; quiesce cache status says how to remove them", f, why)
 }
 
-// RemoveFormerKeys removes the former keys that can be removed, and reports whether some are still in Redis.
-func (r Remover) RemoveFormerKeys(ctx context.Context, all []FormerKeys) (someStay bool, err error) {
+// RemoveFormerKeys removes the former keys that can be removed. run starts a cleanup, and returns it when it has ended.
+func (r Remover) RemoveFormerKeys(ctx context.Context, all []FormerKeys, run func(api.NewCleanup) (api.Cleanup, error)) error {
 	removed := map[string]bool{} // one cleanup ends all records with the same templates
 	for _, f := range all {
 		if f.WhyStay != "" {
 			r.reportStaying(f)
-			someStay = true
 			continue
 		}
 
@@ -80,19 +79,16 @@ func (r Remover) RemoveFormerKeys(ctx context.Context, all []FormerKeys) (someSt
 		}
 		removed[id] = true
 
-		done, err := r.runCleanup(ctx, f.Cleanup())
-		_, isUnfinished := errors.AsType[*UnfinishedError](err)
+		done, err := run(f.Cleanup())
+		_, hasFailed := errors.AsType[*FailedError](err)
 		switch {
 		case err == nil:
 			r.Step("keys", "removed %s %s", text.Count(done.Removed, "former key"), f)
-		case isUnfinished: // this cleanup goes on without the cache
-			someStay = true
-		case r.isInterrupted(ctx, err):
-			return true, fmt.Errorf("the former keys %s: %w", f, err)
+		case !hasFailed && (ctx.Err() != nil || r.IsUnanswered(err)):
+			return fmt.Errorf("the former keys %s: %w", f, err)
 		default: // the account may have lost its right to them, which must not hold up the rest
 			r.Step("warning", "the former keys %s stay: %s", f, r.Describe(err))
-			someStay = true
 		}
 	}
-	return someStay, nil
+	return nil
 }

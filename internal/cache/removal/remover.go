@@ -20,14 +20,12 @@ const DeliveriesEndWithin = 5 * time.Second
 type Remover struct {
 	// Call sends a request to the API.
 	Call func(ctx context.Context, method, path string, body, answer any) error
-	// Await returns a cleanup when it has ended, or when the program cannot wait any longer.
-	Await func(ctx context.Context, id uint64, asked api.NewCleanup) (api.Cleanup, error)
 	// AwaitRemoval reads the status of a cache while it has the reason removing, and returns the error of the last read. It also
 	// returns an error if the program cannot wait any longer.
 	AwaitRemoval func(ctx context.Context, name string) error
 	// IsRefusal reports whether an error is a refusal with the code.
 	IsRefusal func(error, api.Code) bool
-	// IsUnanswered reports whether an error of Call or Await means that the cluster has not answered.
+	// IsUnanswered reports whether an error of Call means that the cluster has not answered.
 	IsUnanswered func(error) bool
 	// Describe returns an error as a sentence.
 	Describe func(error) string
@@ -44,8 +42,6 @@ type Request struct {
 	AllOwned bool // the user has said that no other program has keys like the former ones
 
 	DropTriggers func(context.Context) error // nil if there are no triggers to drop
-
-	Cleanup uint64 // the cleanup of an earlier [UnfinishedError], or 0
 }
 
 // State is what a failed removal has left of a cache.
@@ -57,8 +53,6 @@ const (
 	TriggersDropped              // the same, but its triggers are gone if it had any
 	Removing                     // the leader goes on with the removal
 	Resumed                      // the cache is delivered again; the triggers and some keys may be gone
-	Paused                       // only stepwise: the cleanup may still be running
-	FormerKeysLeft               // only stepwise: the cache is paused, and its present keys are gone
 )
 
 // KeysError means that a cache still exists, because its keys could not be removed.
@@ -73,8 +67,6 @@ func (e *KeysError) Unwrap() error { return e.Err }
 // Begun is a removal that [Remover.Begin] has begun.
 type Begun struct {
 	Request
-	IsStepwise bool // the leader cannot do it, so nothing but the triggers is gone yet
-
 	accepted api.CacheRemoval
 }
 
@@ -100,9 +92,6 @@ func (r Remover) Begin(ctx context.Context, asked Request) (*Begun, error) {
 	switch {
 	case err == nil:
 		return begun, nil
-	case r.IsRefusal(err, api.CodeOlderVersion), r.IsRefusal(err, api.CodeMethodNotAllowed), r.IsRefusal(err, api.CodeNotFound):
-		begun.IsStepwise = true
-		return begun, nil
 	case r.IsUnanswered(err):
 		return nil, err
 	}
@@ -112,10 +101,6 @@ func (r Remover) Begin(ctx context.Context, asked Request) (*Begun, error) {
 // Finish waits for the end of a removal. It reports whether former keys are still in Redis although the request has asked for their
 // removal.
 func (r Remover) Finish(ctx context.Context, begun *Begun) (formerKeysStay bool, err error) {
-	if begun.IsStepwise {
-		return r.removeStepwise(ctx, begun.Request)
-	}
-
 	if begun.Keys {
 		if err := r.awaitKeys(ctx, begun); err != nil {
 			return false, err
@@ -202,12 +187,13 @@ func (r Remover) tryCleanup(ctx context.Context, asked Request) error {
 	trial.DelayMs = uint64(time.Minute.Milliseconds())
 	trial.DryRun = true
 	trial.Reason = "check for " + trial.Reason
-	id, err := r.beginCleanup(ctx, trial)
-	if err != nil {
+
+	var made api.CleanupID
+	if err := r.Call(ctx, http.MethodPost, "/v1/cleanups", trial, &made); err != nil {
 		return err
 	}
-	err = r.Call(ctx, http.MethodGet, CleanupPath(id), nil, nil)
-	_ = r.Call(ctx, http.MethodPost, CleanupPath(id)+"/cancel", nil, nil) // a count that runs does no harm
+	err := r.Call(ctx, http.MethodGet, CleanupPath(made.ID), nil, nil)
+	_ = r.Call(ctx, http.MethodPost, CleanupPath(made.ID)+"/cancel", nil, nil) // a count that runs does no harm
 	return err
 }
 
