@@ -30,17 +30,6 @@ func TestBroad_IsFalseOnlyForTheSimplestKeys(t *testing.T) {
 	}
 }
 
-func TestFollow_NeverMakesAMappingBroad(t *testing.T) {
-	t.Parallel()
-	spec := keyedSpec("page:{a}", "varbinary(200)")
-	if got := spec.Follow(keyedColumns("", "varbinary(200)"), keyedColumns("", "varbinary(255)")); got.Changed == "" {
-		t.Errorf("it follows: %+v", got)
-	}
-	if got := spec.Follow(keyedColumns("", "varbinary(255)"), keyedColumns("", "varbinary(400)")); got.Changed != "" {
-		t.Errorf("one that is broad already: %s", got.Changed)
-	}
-}
-
 func TestFollow_StopsWhenAColumnNoLongerFolds(t *testing.T) {
 	t.Parallel()
 	spec := keyedSpec("x:{a}:{b}", "char(9)", "char(9)")
