@@ -80,7 +80,7 @@ var house = map[string]room{
 	"internal/mysql":         {own: []string{"internal/coalesce", "internal/secret", "internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
 	"internal/rediscache":    {own: []string{"internal/secret", "client/api", "internal/pause", "internal/address", "internal/mapping"}, outside: []string{goRedis}},
 
-	"internal/textfile":   {},
+	"internal/textfile":   {outside: []string{"golang.org/x/text/"}},
 	"internal/address":    {own: []string{"internal/textfile"}, outside: []string{"golang.org/x/term"}},
 	"internal/appfile":    {own: []string{"client/api", "fsm", "internal/mapping", "internal/text", "internal/textfile", "internal/yamlfile", "reconcile/schedule"}},
 	"internal/yamlfile":   {outside: []string{yamlLib}},

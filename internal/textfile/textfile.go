@@ -1,13 +1,13 @@
 package textfile
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // ErrTooLarge means that a file is past its limit.
@@ -32,23 +32,8 @@ func ReadFrom(in io.Reader, name string, bytesMax int) ([]byte, error) {
 	if len(content) > bytesMax {
 		return nil, fmt.Errorf("%s %w: it may have at most %d bytes", name, ErrTooLarge, bytesMax)
 	}
-	return toUTF8(content), nil
-}
 
-// toUTF8 removes a byte order mark, and converts UTF-16, which PowerShell writes.
-func toUTF8(content []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case len(content)%2 == 0 && bytes.HasPrefix(content, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case len(content)%2 == 0 && bytes.HasPrefix(content, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return bytes.TrimPrefix(content, []byte("\ufeff"))
-	}
-	units := make([]uint16, len(content)/2-1)
-	for i := range units {
-		units[i] = order.Uint16(content[2+2*i:])
-	}
-	return []byte(string(utf16.Decode(units)))
+	// A byte order mark is removed, and UTF-16, which PowerShell writes, is converted. All other bytes stay as they are.
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
+	return text, err
 }

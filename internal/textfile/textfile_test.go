@@ -22,3 +22,12 @@ func TestRead_StopsAtTheLimit(t *testing.T) {
 		t.Errorf("%v, with %d bytes left", err, in.Len())
 	}
 }
+
+func TestRead_ChangesNothingInAFileWithoutAMark(t *testing.T) {
+	t.Parallel()
+	for _, saved := range []string{"", "a", "a\r\nb\r\n", "caf\xe9"} {
+		if got, err := ReadFrom(strings.NewReader(saved), "f", len(saved)); err != nil || string(got) != saved {
+			t.Errorf("%q: got %q, %v; want the same bytes", saved, got, err)
+		}
+	}
+}
