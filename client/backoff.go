@@ -15,11 +15,7 @@ const (
 // exponentially. It ignores a server's Retry-After, because the clients of a stopped node must spread out, and another
 // node may be able to answer.
 func backoff(n int) time.Duration {
-	bound := backoffMax
-	if n < 6 {
-		bound = min(backoffMax, backoffBase<<n)
-	}
-	return rand.N(bound)
+	return rand.N(min(backoffMax, backoffBase<<min(n, 6)))
 }
 
 // pause waits, or returns early with the context's cause.

@@ -99,7 +99,7 @@ var house = map[string]room{
 	"reconcile":               {own: []string{"internal/coalesce", "internal/incident", "internal/cache/observe", "internal/cache/orphan", "internal/cache/shard", "internal/text", "internal/cache/health", "internal/cache/compare", "internal/pause", "internal/leader", "internal/cache/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
 	"reconcile/bound":         {},
 	"reconcile/schedule":      {outside: []string{robfigCron}},
-	"internal/reaper":         {own: []string{"internal/mapping/forms", "internal/leader", "fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
+	"internal/reaper":         {own: []string{"internal/pause", "internal/mapping/forms", "internal/leader", "fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"outbox/failover":         {own: []string{"internal/incident", "internal/binlog", "internal/cache/observe", "client/api", "internal/leader", "internal/address", "internal/cache/health", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
 	"internal/alert":          {own: []string{"internal/cache/health", "internal/explain", "internal/pause", "client/api", "fsm"}, outside: []string{errgroup}},
 	"internal/cache/catalog":  {own: []string{"internal/pause", "internal/coalesce", "internal/cache/observe", "internal/cache/orphan", "internal/tempo", "internal/cache/shard", "internal/cache/claim", "internal/cache/health", "internal/leader", "internal/cache/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/text"}, outside: []string{semaphores}},
@@ -116,7 +116,7 @@ var house = map[string]room{
 	"internal/cache/observe":  {silent: true, own: []string{"fsm"}},
 	"internal/cache/overflow": {own: []string{"internal/cache/observe", "internal/leader", "fsm"}},
 	"outbox/capture":          {own: []string{"internal/coalesce", "internal/incident", "internal/cache/observe", "internal/cache/shard", "internal/leader", "internal/pause", "internal/cache/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
-	"outbox/relay":            {own: []string{"internal/cache/observe", "internal/incident", "internal/mapping", "internal/leader", "internal/cache/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
+	"outbox/relay":            {own: []string{"internal/pause", "internal/cache/observe", "internal/incident", "internal/mapping", "internal/leader", "internal/cache/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
 	"client":                  {own: []string{"client/internal/statement", "client/pacing", "client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
 	"client/bootclock":        {},
 	"client/ginquiesce":       {own: []string{"client"}, outside: []string{gin}},

@@ -1,20 +1,18 @@
 package outbox
 
-import "time"
+import (
+	"math"
+	"time"
+
+	"github.com/quiescehq/quiesce/internal/pause"
+)
 
 // jitter returns a random number in [0, n). In production it is that of math/rand.
 type jitter func(n uint64) uint64
 
 // backoffCeiling returns the base delay, doubled for each previous failure, up to the limit.
 func (c Config) backoffCeiling(failuresBefore uint32) time.Duration {
-	ceiling := c.BackoffBase
-	for range failuresBefore {
-		if ceiling >= c.BackoffMax/2 {
-			return c.BackoffMax
-		}
-		ceiling *= 2
-	}
-	return min(ceiling, c.BackoffMax)
+	return pause.Doubled(c.BackoffBase, c.BackoffMax, int(min(failuresBefore, math.MaxInt32)))
 }
 
 // upTo returns a random delay between one millisecond and the ceiling. This is full jitter, because otherwise rows that

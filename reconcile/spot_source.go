@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 const (
@@ -358,7 +359,7 @@ func (s *spotter) attempt(ctx context.Context, c *mappingSpotChecks, work func(c
 	}
 
 	c.failures++
-	c.pausedUntil = time.Now().Add(min(spotRest, spotRefresh<<min(c.failures-1, 8)))
+	c.pausedUntil = time.Now().Add(pause.Doubled(spotRefresh, spotRest, c.failures-1))
 	why := fmt.Sprintf("the servers could not be read (%s)", code)
 	if c.noteHindrance(why) {
 		s.task.Logger.Info("a spot check failed; retrying", "mapping", c.record.Name, "error", err)

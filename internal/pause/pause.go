@@ -1,4 +1,4 @@
-// Package pause lets a goroutine wait for some time, unless its context ends first.
+// Package pause lets a goroutine wait for some time, unless its context ends first, and calculates the delays of retries.
 package pause
 
 import (
@@ -18,4 +18,13 @@ func For(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// Doubled returns the first delay after it has been doubled a number of times, but at most the limit.
+func Doubled(first, limit time.Duration, times int) time.Duration {
+	times = max(times, 0)
+	if first > limit>>times {
+		return limit
+	}
+	return first << times
 }

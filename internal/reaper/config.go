@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 // Policy determines which transactions the leader kills by itself. An operator can kill any.
@@ -117,12 +118,5 @@ func (c Config) Validate() error {
 
 // backoff returns the wait after the given number of consecutive failures.
 func (c Config) backoff(failures int) time.Duration {
-	wait := c.RetryMin
-	for range failures - 1 {
-		if wait >= c.RetryMax/2 {
-			return c.RetryMax
-		}
-		wait *= 2
-	}
-	return min(wait, c.RetryMax)
+	return pause.Doubled(c.RetryMin, c.RetryMax, failures-1)
 }

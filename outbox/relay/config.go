@@ -67,15 +67,3 @@ func (c Config) Validate() error {
 	}
 	return nil
 }
-
-// doubling returns first, doubled for each time after the first one, but at most last.
-func doubling(first, last time.Duration, times int) time.Duration {
-	wait := first
-	for range times - 1 {
-		if wait >= last/2 {
-			return last
-		}
-		wait *= 2
-	}
-	return min(wait, last)
-}

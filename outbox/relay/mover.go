@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 // mover relays one outbox table. Its fields belong to the goroutine of run.
@@ -96,7 +97,7 @@ func (m *mover) step(ctx context.Context) time.Duration {
 		m.fails.fail(reason(err), err)
 		m.state.update(func(s *Status) { s.State, s.Detail = StateFailing, reason(err) })
 		m.state.failed.Store(m.state.begun.Load())
-		wait := doubling(m.task.config.RetryMin, m.task.config.RetryMax, m.fails.failures)
+		wait := pause.Doubled(m.task.config.RetryMin, m.task.config.RetryMax, m.fails.failures-1)
 		_, isTableAtFault := errors.AsType[*mysql.TableError](err)
 		if errors.Is(err, mysql.ErrNotPrimary) || m.tableless || isTableAtFault || errors.Is(err, mysql.ErrLocked) {
 			return min(wait, time.Second) // however long a planned switch or the setup takes, rows must not wait after it

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 const lookAgainMax = time.Minute // longest wait, because cluster time may advance at another speed than the local clock
@@ -67,7 +68,7 @@ func (p *prober) step(ctx context.Context) time.Duration {
 	}
 	if err := p.probe(ctx, due); err != nil && ctx.Err() == nil {
 		p.fails.fail(reason(err), err)
-		return doubling(p.task.config.RetryMin, p.task.config.RetryMax, p.fails.failures)
+		return pause.Doubled(p.task.config.RetryMin, p.task.config.RetryMax, p.fails.failures-1)
 	}
 	p.fails.recover()
 	return 0
@@ -137,6 +138,6 @@ func (p *prober) judge(x fsm.Prepared, verdict mysql.FenceVerdict) fsm.Probe {
 	case mysql.FenceRolledBack:
 		return fsm.Probe{ID: x.ID, Verdict: fsm.VerdictRolledBack}
 	}
-	again := doubling(p.task.config.OpenMin, p.task.config.OpenMax, int(x.Probes)+1)
+	again := pause.Doubled(p.task.config.OpenMin, p.task.config.OpenMax, int(x.Probes))
 	return fsm.Probe{ID: x.ID, Verdict: fsm.VerdictOpen, DelayMs: uint64(again.Milliseconds())}
 }

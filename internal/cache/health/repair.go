@@ -8,6 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/tempo"
 )
@@ -225,7 +226,7 @@ func (f *Facts) backoff(last fsm.Reconciliation) time.Duration {
 	beyondFree := len(f.starts.recent) - startsFree
 	switch {
 	case beyondFree >= 0 && f.starts.spare == 0:
-		return min(startsWindow, f.policy.Retry<<min(beyondFree, 16))
+		return pause.Doubled(f.policy.Retry, startsWindow, beyondFree)
 	case last.State == fsm.ReconciliationDone, last.State == fsm.ReconciliationAwaitingApproval:
 		return 0
 	}
