@@ -121,10 +121,10 @@ var house = map[string]room{
 	"client/bootclock":        {},
 	"client/ginquiesce":       {own: []string{"client"}, outside: []string{gin}},
 	"client/breaker":          {own: []string{"client"}, outside: []string{gobreaker}},
-	"client/grpcquiesce":      {own: []string{"client"}, outside: []string{grpcGo}},                                                                                                                                                     // a module of its own
-	"quiescetest":             {own: []string{"internal/cache/health", "internal/leader", "internal/mapping", "client/api", "fsm", "httpapi"}},                                                                                          // for tests only: the HTTP API and the state machine
-	"client/fence":            {own: []string{"client/internal/mysqlerr"}},                                                                                                                                                              // applications that guard rows with it import only database/sql
-	"client/redisquiesce":     {own: []string{"client/internal/statement", "client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis, "github.com/maypok86/otter/v2"}}, // shares the types of tokens and refusals
+	"client/grpcquiesce":      {own: []string{"client"}, outside: []string{grpcGo}},                                                                                                                                                                                                      // a module of its own
+	"quiescetest":             {own: []string{"internal/cache/health", "internal/leader", "internal/mapping", "client/api", "fsm", "httpapi"}},                                                                                                                                           // for tests only: the HTTP API and the state machine
+	"client/fence":            {own: []string{"client/internal/mysqlerr"}},                                                                                                                                                                                                               // applications that guard rows with it import only database/sql
+	"client/redisquiesce":     {own: []string{"client/internal/statement", "client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis, "github.com/maypok86/otter/v2", "google.golang.org/protobuf/encoding/protowire"}}, // shares the types of tokens and refusals
 
 	"internal/cache/removal":    {own: []string{"client/api", "internal/mapping", "internal/text"}}, // only a client of the API
 	"internal/cache/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},

@@ -3,6 +3,8 @@ package redisquiesce
 import (
 	"encoding/binary"
 	"math/rand/v2"
+
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // A typed value begins with a header: the marker, a fingerprint of its type and its tokens, and a number that tells it from every
@@ -91,48 +93,18 @@ func contentsOf(stored []byte) contents {
 		return contents{row: body}
 	}
 
-	r := byteReader{rest: body[1+typeIDBytes:]}
-	lineage := r.bytes()
-	return contents{id: body[1 : 1+typeIDBytes], lineage: lineage, row: r.rest}
+	id, rest := body[1:1+typeIDBytes], body[1+typeIDBytes:]
+	lineage, size := protowire.ConsumeBytes(rest)
+	if size < 0 {
+		return contents{id: id}
+	}
+	return contents{id: id, lineage: lineage, row: rest[size:]}
 }
 
 // appendEnvelope appends the contents to a header.
 func (c contents) appendEnvelope(header []byte) []byte {
 	value := append(header, inEnvelope)
 	value = append(value, c.id...)
-	value = appendSized(value, c.lineage)
+	value = protowire.AppendBytes(value, c.lineage)
 	return append(value, c.row...)
-}
-
-func appendSized[T string | []byte](b []byte, text T) []byte {
-	b = binary.AppendUvarint(b, uint64(len(text)))
-	return append(b, text...)
-}
-
-// byteReader reads numbers and sized texts. Once it has found damage, it has nothing left.
-type byteReader struct {
-	rest    []byte
-	damaged bool
-}
-
-func (r *byteReader) number() uint64 {
-	number, size := binary.Uvarint(r.rest)
-	if size <= 0 {
-		*r = byteReader{damaged: true}
-		return 0
-	}
-	r.rest = r.rest[size:]
-	return number
-}
-
-func (r *byteReader) bytes() []byte {
-	size := r.number()
-	if size > uint64(len(r.rest)) {
-		*r = byteReader{damaged: true}
-		return nil
-	}
-
-	text := r.rest[:size]
-	r.rest = r.rest[size:]
-	return text
 }

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // The loader of post:1 may read user:7 from another cache. The post is then current only while that very fill of user:7 is in Redis.
@@ -89,8 +91,8 @@ const (
 
 func (l *lineage) encode() (b []byte) {
 	add := func(kind byte, text string, number uint64) {
-		b = appendSized(append(b, kind), text)
-		b = binary.AppendUvarint(b, number)
+		b = protowire.AppendString(append(b, kind), text)
+		b = protowire.AppendVarint(b, number)
 	}
 
 	for _, k := range l.keys {
@@ -107,11 +109,19 @@ func (l *lineage) encode() (b []byte) {
 
 // decodeLineage returns false for a lineage that is damaged, or has a record of a later SDK.
 func decodeLineage(encoded []byte) (l lineage, ok bool) {
-	r := byteReader{rest: encoded}
-	for len(r.rest) > 0 {
-		kind := r.number()
-		text := string(r.bytes())
-		number := r.number()
+	for len(encoded) > 0 {
+		kind, rest := encoded[0], encoded[1:]
+		text, size := protowire.ConsumeString(rest)
+		if size < 0 {
+			return l, false
+		}
+
+		rest = rest[size:]
+		number, size := protowire.ConsumeVarint(rest)
+		if size < 0 {
+			return l, false
+		}
+		encoded = rest[size:]
 
 		switch kind {
 		case recordKey:
@@ -124,7 +134,7 @@ func decodeLineage(encoded []byte) (l lineage, ok bool) {
 			return l, false
 		}
 	}
-	return l, !r.damaged
+	return l, true
 }
 
 // checkLineages reads the keys that the values of some lookups have inherited, and corrects their outcomes.
