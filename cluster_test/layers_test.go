@@ -221,8 +221,8 @@ var house = map[string]room{
 var doesIO = []string{"os", "net", "syscall", "database", "log", "io/fs", "io/ioutil", "embed", "plugin", "runtime", "testing", "time"}
 
 // exempt has imports that are allowed although doesIO has them. They are used for names of statuses, for times, for
-// texts of addresses and for dates.
-var exempt = map[string][]string{"client/api": {"net/http", "time"}, "internal/mapping": {"net/netip", "time"}, "internal/mapping/forms": {"time"}}
+// texts of addresses and of durations, and for dates.
+var exempt = map[string][]string{"client/api": {"net/http", "time"}, "internal/mapping": {"net/netip", "time"}, "internal/mapping/forms": {"time"}, "internal/text": {"time"}}
 
 // listed is a package in the output of go list.
 type listed struct {

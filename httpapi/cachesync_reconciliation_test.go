@@ -222,15 +222,6 @@ func TestMetrics_TellTheLastReconciliationAndTheLastCleanOne(t *testing.T) {
 		`quiesce_sync_agreement_looked_total{mapping="orders",within="10s"} 40`, `quiesce_sync_agreement_agreed_total{mapping="orders",within="10s"} 39`)
 }
 
-func TestMetrics_SpansAreShort(t *testing.T) {
-	t.Parallel()
-	for d, want := range map[time.Duration]string{10 * time.Second: "10s", time.Minute: "1m", 5 * time.Minute: "5m", 90 * time.Second: "1m30s"} {
-		if got := spanLabel(d); got != want {
-			t.Errorf("%v is %q, want %q", d, got, want)
-		}
-	}
-}
-
 // The next three slots are in the zone and window of the schedule, each later than the one before.
 func TestSchedule_ComingSlotsAreInItsZoneAndWindow(t *testing.T) {
 	t.Parallel()

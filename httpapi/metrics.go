@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // metrics has its own registry, so that one process can have two servers. Labels are routes, methods, status classes,
@@ -316,16 +317,8 @@ func (c stateCollector) collectAgreement(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(descThrottled, prometheus.GaugeValue, throttled, p.Mapping)
 	}
 	for _, a := range c.s.cfg.Reconciliations.Agreement() {
-		within := spanLabel(a.Within)
+		within := text.Duration(a.Within)
 		out <- prometheus.MustNewConstMetric(descSyncLooked, prometheus.CounterValue, float64(a.Looked), a.Mapping, within)
 		out <- prometheus.MustNewConstMetric(descSyncAgreed, prometheus.CounterValue, float64(a.Agreed), a.Mapping, within)
 	}
-}
-
-// spanLabel returns a duration as a label: 10s, 1m, 5m.
-func spanLabel(d time.Duration) string {
-	if d >= time.Minute && d%time.Minute == 0 {
-		return d.Truncate(time.Minute).String()[:len(d.String())-len("0s")]
-	}
-	return d.String()
 }

@@ -3,6 +3,7 @@ package text
 import (
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -85,4 +86,13 @@ func List(names []string) string {
 		list += " and " + strconv.Itoa(len(names)-namedMax) + " more"
 	}
 	return list
+}
+
+// Duration returns a duration without its last units if they are zero, such as 1h in place of 1h0m0s.
+func Duration(d time.Duration) string {
+	short := strings.Replace(d.String(), "m0s", "m", 1)
+	if hours, isWhole := strings.CutSuffix(short, "h0m"); isWhole {
+		return hours + "h"
+	}
+	return short
 }

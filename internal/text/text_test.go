@@ -5,6 +5,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"time"
+
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -103,4 +105,14 @@ func FuzzAround(f *testing.F) {
 			t.Errorf("Around(%q, %d, %d) = %q, %d: the place is not there", s, at, bytesMax, got, now)
 		}
 	})
+}
+
+func TestDuration_LeavesOutTheLastUnitsIfTheyAreZero(t *testing.T) {
+	t.Parallel()
+	for _, want := range []string{"0s", "10ms", "10s", "1m", "10m", "1m0.5s", "1m30s", "1h", "1h0m10s", "1h10m", "240h"} {
+		d, err := time.ParseDuration(want)
+		if got := text.Duration(d); err != nil || got != want {
+			t.Errorf("%v: got %q, %v; want %q", d, got, err, want)
+		}
+	}
 }

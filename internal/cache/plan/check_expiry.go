@@ -1,10 +1,10 @@
 package plan
 
 import (
-	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/text"
 )
 
 // noteExpiry says when the keys of a new cache expire, or those of a cache whose expiry changes.
@@ -24,24 +24,12 @@ func (d *checking) noteExpiry() {
 
 	switch {
 	case shortest < longest:
-		d.note("expiry", "keys expire %s to %s after they were written%s", shortDuration(shortest), shortDuration(longest), afterwards)
+		d.note("expiry", "keys expire %s to %s after they were written%s", text.Duration(shortest), text.Duration(longest), afterwards)
 	case longest > 0:
-		d.note("expiry", "keys expire %s after they were written%s", shortDuration(longest), afterwards)
+		d.note("expiry", "keys expire %s after they were written%s", text.Duration(longest), afterwards)
 	case spec.Mode == mapping.WriteIfPresent:
 		d.note("expiry", "readers choose when their keys expire, and a key keeps its expiry until its row changes")
 	default:
 		d.note("expiry", "keys never expire")
 	}
-}
-
-// shortDuration returns a duration without its last units if they are zero, such as 1h in place of 1h0m0s.
-func shortDuration(d time.Duration) string {
-	text := d.String()
-	if d%time.Minute == 0 {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	if d%time.Hour == 0 {
-		text = strings.TrimSuffix(text, "0m")
-	}
-	return text
 }
