@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -95,11 +96,8 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 }
 
 // patternOf returns a pattern that matches the keys with any of the prefixes.
-func patternOf(prefixes []string) string { return globEscape(rediscache.CommonPrefix(prefixes)) + "*" }
-
-// globEscape escapes the special characters of a pattern.
-func globEscape(literal string) string {
-	return strings.NewReplacer(`*`, `\*`, `?`, `\?`, `[`, `\[`, `\`, `\\`).Replace(literal)
+func patternOf(prefixes []string) string {
+	return mapping.PrefixPattern(rediscache.CommonPrefix(prefixes))
 }
 
 // begin logs that the rows are done, so that no later leader reads them again.

@@ -514,8 +514,8 @@ func TestKeys_KeyThatIsGivenTwiceCountsOnce(t *testing.T) {
 func TestKeys_PatternsAreLiteral(t *testing.T) {
 	t.Parallel()
 	for literal, want := range map[string]string{"order:": "order:", "a*b?c[d]": `a\*b\?c\[d]`, `x\y`: `x\\y`} {
-		if got := globEscape(literal); got != want {
-			t.Errorf("%s: %s, want %s", literal, got, want)
+		if got := patternOf([]string{literal}); got != want+"*" {
+			t.Errorf("%s: %s, want %s*", literal, got, want)
 		}
 	}
 	for want, texts := range map[string][]string{"a:": {"a:b:", "a:c:"}, "a": {"a", "ab"}, "": {"x", "y"}, "same": {"same"}} {

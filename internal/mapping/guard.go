@@ -10,7 +10,6 @@ import (
 const (
 	guardPrefixDefault  = "qg:"
 	guardPrefixBytesMax = 16
-	slots               = 16_384
 )
 
 // guardPrefixes has the prefixes of guards in every cluster: those of mappings, and those of the SDK's fences. A
@@ -47,15 +46,15 @@ func GuardKey(prefix, key string) string {
 	if open >= 0 && strings.IndexByte(key[open+1:], '}') > 0 {
 		return prefix + ":" + key
 	}
-	return prefix + "{" + slotTags()[crc16(key)%slots] + "}:" + key
+	return prefix + "{" + slotTags()[SlotOfTag(key)] + "}:" + key
 }
 
 // slotTags has a short text for each slot of a Redis Cluster.
-var slotTags = sync.OnceValue(func() *[slots]string {
-	var tags [slots]string
-	for i, left := int64(0), slots; left > 0; i++ {
+var slotTags = sync.OnceValue(func() *[Slots]string {
+	var tags [Slots]string
+	for i, left := int64(0), Slots; left > 0; i++ {
 		tag := strconv.FormatInt(i, 36)
-		if slot := crc16(tag) % slots; tags[slot] == "" {
+		if slot := SlotOfTag(tag); tags[slot] == "" {
 			tags[slot] = tag
 			left--
 		}
@@ -63,13 +62,16 @@ var slotTags = sync.OnceValue(func() *[slots]string {
 	return &tags
 })
 
-// crc16 returns the CRC-16/XMODEM, from which Redis Cluster derives a key's slot.
-func crc16(s string) uint16 {
+// Slots is the number of slots of a Redis Cluster.
+const Slots = 16_384
+
+// SlotOfTag returns the slot of a hash tag, or of a key that has none. Redis derives it from the CRC-16/XMODEM.
+func SlotOfTag(tag string) uint16 {
 	var crc uint16
-	for i := range len(s) {
-		crc = crc<<8 ^ crcTable[byte(crc>>8)^s[i]]
+	for i := range len(tag) {
+		crc = crc<<8 ^ crcTable[byte(crc>>8)^tag[i]]
 	}
-	return crc
+	return crc % Slots
 }
 
 var crcTable = func() (table [256]uint16) {
