@@ -31,7 +31,7 @@ type DB struct {
 	watch *dbWatch
 }
 
-var sourceName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
+var sourceName = regexp.MustCompile(api.Slug)
 
 // OpenDB replaces [sql.OpenDB]. source is the server's name in the configuration of the cluster. The cluster gets the
 // ids of the connections, so that it can find the transactions that this instance leaves open. With an empty source

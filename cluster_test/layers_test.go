@@ -138,7 +138,7 @@ var house = map[string]room{
 		"internal/rediscache", "internal/text", "internal/yamlfile"}},
 
 	// Layer 3.
-	"internal/node/config":            {own: []string{"internal/address", "internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "internal/textfile", "internal/yamlfile", "outbox/relay", "reconcile"}},
+	"internal/node/config":            {own: []string{"internal/mapping", "internal/address", "internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "internal/textfile", "internal/yamlfile", "outbox/relay", "reconcile"}},
 	"internal/node/config/configtest": {},
 	"cmd/node":                        {own: []string{"internal/node/nodecmd"}},
 	"internal/node/setup": {own: []string{"internal/textfile", "internal/node/config", "client/token", "internal/address", "internal/binlog", "internal/clusterkey", "internal/mysql",

@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/agent"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // agentRun is one run of quiesce agent.
@@ -80,7 +81,7 @@ func (r *agentRun) validate() error {
 		return usage("--ttl must be between %s and %s", ttlMin, ttlMax)
 	case r.service == "" && (r.name != "" || r.address != ""):
 		return usage("--name and --address need --service")
-	case r.service != "" && !serviceName.MatchString(r.service):
+	case r.service != "" && !mapping.ValidName(r.service):
 		return wrongServiceName(r.service)
 	}
 	return r.socket.validate()

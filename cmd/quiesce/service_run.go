@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"os/signal"
-	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cmd/quiesce/guard"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -143,8 +143,6 @@ const (
 	platformNone  = "none"
 )
 
-var serviceName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
-
 func wrongServiceName(name string) error {
 	return usage("--service %q must have up to 63 lower-case letters, digits, dots, dashes and underscores, "+
 		"and begin with a letter or digit", name)
@@ -161,7 +159,7 @@ func (r *serviceRun) parse(args []string, dash int) error {
 		return usage("the command after -- is missing")
 	case r.service == "":
 		return usage("--service is missing")
-	case !serviceName.MatchString(r.service):
+	case !mapping.ValidName(r.service):
 		return wrongServiceName(r.service)
 	case r.timeout < 0:
 		return usage("--drain-timeout must not be negative, not %s", r.timeout)

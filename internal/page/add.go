@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/text"
 	"github.com/quiescehq/quiesce/internal/yamlfile"
 )
@@ -189,17 +190,14 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 
 func cachePath(name string) string { return "/v1/caches/" + segment(name) }
 
-var (
-	validName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
-	notInName = regexp.MustCompile(`[^a-z0-9._-]+`)
-)
+var notInName = regexp.MustCompile(`[^a-z0-9._-]+`)
 
 // cacheRequest reads the settings of the form. If one is invalid, mistake says so in a sentence for the viewer.
 func cacheRequest(form url.Values) (name string, request api.CacheRequest, mistake string) {
 	request = api.CacheRequest{Source: form.Get("source"), Table: form.Get("table"), Target: form.Get("target"), Way: form.Get("way"),
 		Key: strings.TrimSpace(form.Get("key")), Encoding: form.Get("encoding"), Exclude: form["exclude"]}
 	name = cmp.Or(strings.TrimSpace(form.Get("name")), nameFor(request.Table))
-	if !validName.MatchString(name) {
+	if !mapping.ValidName(name) {
 		return name, request, badName
 	}
 
@@ -241,7 +239,7 @@ const (
 
 // nameFor returns the default name of a table's cache, as quiesce cache add chooses it.
 func nameFor(table string) string {
-	if validName.MatchString(table) {
+	if mapping.ValidName(table) {
 		return table
 	}
 	name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(table), "_"), "._-")

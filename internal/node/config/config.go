@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/alert"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/reaper"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -270,15 +270,13 @@ type UsageError struct{ Err error }
 func (e UsageError) Error() string { return e.Err.Error() }
 func (e UsageError) Unwrap() error { return e.Err }
 
-var placeName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
-
 func (c *Config) Validate() error {
 	if c.Dev && len(c.Expect) == 0 {
 		c.Expect = []Peer{{ID: c.NodeID, PeerAddr: c.PeerAddr}}
 	}
 	var faults []error
 	fault := func(format string, a ...any) { faults = append(faults, fmt.Errorf(format, a...)) }
-	if !placeName.MatchString(c.NodeID) {
+	if !mapping.ValidName(c.NodeID) {
 		fault("node_id %q: 1 to 63 of a-z, 0-9, '.', '_', '-', beginning with a letter or digit", c.NodeID)
 	}
 	if _, known := c.Sources[c.Founding.Source]; c.Founding != (FoundingConfig{}) && (!known || c.Founding.ID == "") {
@@ -290,7 +288,7 @@ func (c *Config) Validate() error {
 	if c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
 		fault("data_dir %q: write the whole path, beginning with /. A relative one, or one with ~, is another folder whenever the node is started elsewhere, and an empty folder begins a new cluster", c.DataDir)
 	}
-	if c.Cluster != "" && !placeName.MatchString(c.Cluster) {
+	if c.Cluster != "" && !mapping.ValidName(c.Cluster) {
 		fault("cluster %q: 1 to 63 of a-z, 0-9, '.', '_', '-', beginning with a letter or digit", c.Cluster)
 	}
 	if c.Dev && c.DataDir != "" {
@@ -324,7 +322,7 @@ func (c *Config) Validate() error {
 		fault("outage_max: %s", withoutPrefix(err, reaper.ErrConfig))
 	}
 	for _, name := range sortedKeys(c.Sources) {
-		if !placeName.MatchString(name) || c.Sources[name].DSN == "" {
+		if !mapping.ValidName(name) || c.Sources[name].DSN == "" {
 			fault("source %q: a name of a-z, 0-9, '.', '_', '-' and a dsn", name)
 		}
 		for _, a := range c.Sources[name].accounts() {
@@ -349,7 +347,7 @@ func (c *Config) Validate() error {
 	}
 	for _, name := range sortedKeys(c.Targets) {
 		t := c.Targets[name]
-		if !placeName.MatchString(name) || t.Addr == "" && len(t.Addrs) == 0 {
+		if !mapping.ValidName(name) || t.Addr == "" && len(t.Addrs) == 0 {
 			fault("target %q: a name of a-z, 0-9, '.', '_', '-' and an addr", name)
 		} else if _, _, err := t.Resolved(); err != nil {
 			fault("target %q: addr: %s", name, err)
@@ -392,7 +390,7 @@ func (c *Config) validateAddresses(fault func(string, ...any)) {
 	seen := map[string]bool{}
 	self := false
 	for _, p := range c.Expect {
-		if _, _, err := net.SplitHostPort(p.PeerAddr); err != nil || !placeName.MatchString(p.ID) {
+		if _, _, err := net.SplitHostPort(p.PeerAddr); err != nil || !mapping.ValidName(p.ID) {
 			fault("expect %q: a node_id and host:port each", p.ID+"="+p.PeerAddr)
 		}
 		if seen[p.ID] {
