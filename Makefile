@@ -41,7 +41,7 @@ demo: ## show the main job from end to end, in one to two minutes
 nightly: ## run every test and long suite, and go on after an interruption; NIGHTLY='-only page,abuse' for a part; the last line is JSON
 	@$(GO) build -o bin/nightly ./cluster_test/nightly && exec bin/nightly $(NIGHTLY)
 
-extras: ## test the benchmarks' code, the framework examples, and the binaries of the releases that scripts/test.sh --full leaves out
+extras: ## test the benchmarks' code, the framework examples, and an upgrade that follows an unfinished one
 	scripts/test.sh --extras
 
 fuzz: ## run every fuzz test for FUZZTIME (default 10s)
@@ -101,8 +101,8 @@ operators: ## repeat mistakes of operators: new addresses, copied folders, lost 
 rolling: ## restart every instance and node ROUNDS times (default 20) under load, and count failed requests
 	@$(GO) test -c -o bin/rolling ./cluster_test/rolling && $(LONG_TIER) QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
 
-simulation: ## play HISTORIES (default 20000) simulated rollouts with seeds that change each day; SEED names the first; AGAINST=9 compares histories with a past with that level
-	$(GO) test -count=1 -timeout=0 -v ./fsm/simulation $(if $(AGAINST),-run Compared -past -against $(AGAINST),-run CanBeRetried) \
+simulation: ## play HISTORIES (default 20000) simulated rollouts with seeds that change each day; SEED names the first
+	$(GO) test -count=1 -timeout=0 -v ./fsm/simulation -run CanBeRetried \
 		-histories $(or $(HISTORIES),20000) -seed $(or $(SEED),$$(date -u +%Y%m%d00000))
 
 stopping: ## stop real programs as people and platforms do, in about a minute; STOPPING='-only Ctrl-C' for a part, '-programs COMMIT' for older programs

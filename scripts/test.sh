@@ -36,7 +36,7 @@ usage: scripts/test.sh [--full | --extras | --stores] [GO-TEST-ARGUMENT...]
 
   (neither)  format, a test of each promise with real nodes, and all other quick tests, on one kind of database
   --full     the slow tests too, in stages, with the race detector, on MariaDB and MySQL
-  --extras   the benchmarks' code, the framework examples, and the binaries of the releases between the oldest and the newest
+  --extras   the benchmarks' code, the framework examples, and an upgrade that follows an unfinished one
   --stores   only tests in which the server matters, on more servers; the last line is JSON
   --long     the long suite in cluster_test/SUITE; use its make target, which also fetches the programs that it needs
 

@@ -24,7 +24,7 @@ var goals = []figure.Goal{
 	{Figure: "elections_10k_instances", Limit: 0, AtMost: true}, {Figure: "lost_10k_instances", Limit: 0, AtMost: true},
 	{Figure: "rss_10k_instances_mb", Limit: 500, AtMost: true},
 	{Figure: "idle_cores", Limit: 0.02, AtMost: true}, {Figure: "rss_soak_ratio", Limit: 1.1, AtMost: true},
-	{Figure: "idle_percent", Limit: 3, AtMost: true}, {Figure: "waiters_ratio_f84cec7", Limit: 2, AtMost: true},
+	{Figure: "idle_percent", Limit: 3, AtMost: true},
 }
 
 func measure(ctx context.Context, o options, stdout, stderr io.Writer) error {

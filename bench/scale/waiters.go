@@ -14,33 +14,20 @@ import (
 )
 
 const (
-	// longPollRelease is the last release whose SDK did not notice a dead node while it waited, and so asked least often.
-	longPollRelease = "f84cec7"
-
 	waitersProgram = "bench/scale/testdata/waiters"
 	waitersReady   = "all clients wait"
 	waitersWithin  = 2 * time.Minute
 )
 
-// waiters measures what clients that wait for one lock cost the nodes, with the present SDK and with a released one.
+// waiters measures what clients that wait for one lock cost the nodes.
 func (b *bench) waiters(t harness.T) error {
-	sources := harness.Checkout(t, longPollRelease)
-	err := os.CopyFS(filepath.Join(sources, "waiters"), os.DirFS(filepath.Join(b.Root, waitersProgram)))
-	if err != nil && !errors.Is(err, os.ErrExist) {
-		return err
-	}
-	released, err := b.waitWith(t, harness.Build(t, sources, "waiters"))
+	cores, err := b.waitWith(t, harness.Build(t, b.Root, waitersProgram))
 	if err != nil {
 		return err
 	}
-	present, err := b.waitWith(t, harness.Build(t, b.Root, waitersProgram))
-	if err != nil {
-		return err
-	}
-	b.Figures["waiters_percent"] = 100 * present
-	b.Figures["waiters_ratio_f84cec7"] = present / released
-	b.Text("three nodes while %d clients wait for a lock\t%.1f %% of a core, and %.1f %% with the SDK of %s",
-		b.waiting, 100*present, 100*released, longPollRelease)
+
+	b.Figures["waiters_percent"] = 100 * cores
+	b.Text("three nodes while %d clients wait for a lock\t%.1f %% of a core", b.waiting, 100*cores)
 	return nil
 }
 

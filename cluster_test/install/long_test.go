@@ -22,7 +22,7 @@ func TestLong_ReleaseWorksOutsideTheCheckout(t *testing.T) {
 	deb := newUser(r)
 	_ = r.Check("deb: it installs, and its unit starts a node with its file", func(t harness.T) { deb.installDeb(t, d) }) &&
 		r.Check("deb: three nodes, a lock, a row in Redis, and each SDK module from a checkout", func(t harness.T) {
-			deb.mainJob(t, checks.Printed(t, page, "-replace")+checks.Printed(t, "contributing/earlier-builds.md", "-replace"))
+			deb.mainJob(t, checks.Printed(t, page, "-replace"))
 		}) &&
 		r.Check("deb: the tutorial, without root, on MySQL 8.4 as installed and a Redis with a password", func(t harness.T) {
 			tutorial.Follow(t, deb.Dir+"/usr/bin")

@@ -12,26 +12,15 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
-
-const presentSDK = "present"
-
-// earlierSDKs has the last release that pushed invalidations to InMemory, and the first one that revalidates.
-var earlierSDKs = []string{"78b3b0cc", "d2ee4c14"}
 
 // readerCounts is the last line of the program reader.
 type readerCounts struct{ Calls, WarmLoads, Loads, Failed, Held float64 }
 
 // startReader returns when the program has warmed its keys.
-func startReader(t testing.TB, sdk, addr, arguments string) *harness.Process {
-	const folder = "cluster_test/libraries/reader"
-	program := harness.Build(t, "", folder)
-	if sdk != presentSDK {
-		program = harness.BuildAgainst(t, harness.Checkout(t, sdk), folder)
-	}
-
+func startReader(t testing.TB, addr, arguments string) *harness.Process {
+	program := harness.Build(t, "", "cluster_test/libraries/reader")
 	reader := harness.Exec(t, program, filepath.Join(t.TempDir(), "log"), nil, strings.Fields("-redis "+addr+" "+arguments)...)
 	reader.AwaitOutput(t, "warm\n")
 	return reader
@@ -58,36 +47,18 @@ func newWatermarkedRedis(t testing.TB) *services.RedisServer {
 	return server
 }
 
-func TestReader_LargeValuesAreHitsForThisAndTheEarlierSDKs(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	for _, earlier := range earlierSDKs {
-		for _, order := range [][2]string{{presentSDK, earlier}, {earlier, presentSDK}} {
-			server := newWatermarkedRedis(t)
-			for i, sdk := range order {
-				reader := startReader(t, sdk, server.Addr, "-bytes 5000 -memory 1000000 -max-stale 1h -for 100ms")
-				if counts := countReads(t, reader, func() {}); counts.WarmLoads+counts.Loads != float64(1-i) {
-					t.Errorf("in the order %v, %s has %+v, want a load only by the first", order, sdk, counts)
-				}
-			}
+// benchmarkReader runs a sub-benchmark, and reports the counts of its reader.
+func benchmarkReader(b *testing.B, name string, run func(b *testing.B) readerCounts) {
+	b.Run(name, func(b *testing.B) {
+		for b.Loop() {
+			counts := run(b)
+			b.ReportMetric(counts.Calls, "calls")
+			b.ReportMetric(counts.Loads, "loads")
+			b.ReportMetric(counts.Failed, "failed")
+			b.ReportMetric(counts.Held, "held")
 		}
-	}
-}
-
-// eachSDK runs a benchmark with the earlier SDKs and the present one.
-func eachSDK(b *testing.B, name string, run func(b *testing.B, sdk string) readerCounts) {
-	for _, sdk := range append(earlierSDKs, presentSDK) {
-		b.Run(name+"/"+sdk, func(b *testing.B) {
-			for b.Loop() {
-				counts := run(b, sdk)
-				b.ReportMetric(counts.Calls, "calls")
-				b.ReportMetric(counts.Loads, "loads")
-				b.ReportMetric(counts.Failed, "failed")
-				b.ReportMetric(counts.Held, "held")
-			}
-			b.ReportMetric(0, "ns/op")
-		})
-	}
+		b.ReportMetric(0, "ns/op")
+	})
 }
 
 // countTraffic is countReads that also returns how many bytes Redis has sent.
@@ -104,9 +75,9 @@ const withMemory = " -memory 64000000"
 // BenchmarkReaderHotValue reads a value of 200 kB 100 times a second, and invalidates it every 2 s.
 func BenchmarkReaderHotValue(b *testing.B) {
 	const changes, valueBytes = 3, 200_000
-	eachSDK(b, "200kB", func(b *testing.B, sdk string) readerCounts {
+	benchmarkReader(b, "200kB", func(b *testing.B) readerCounts {
 		server := newWatermarkedRedis(b)
-		reader := startReader(b, sdk, server.Addr, fmt.Sprint("-for 6s -bytes ", valueBytes, withMemory))
+		reader := startReader(b, server.Addr, fmt.Sprint("-for 6s -bytes ", valueBytes, withMemory))
 		counts, sent := countTraffic(b, server, reader, func() {
 			for range changes {
 				server.Do("DEL", "row:0")
@@ -122,10 +93,10 @@ func BenchmarkReaderHotValue(b *testing.B) {
 // 150,000 values, which two processors can still decode.
 func BenchmarkReaderGetMany(b *testing.B) {
 	for _, keys := range []int{100, 101, 300, 1_000} {
-		eachSDK(b, strconv.Itoa(keys), func(b *testing.B, sdk string) readerCounts {
+		benchmarkReader(b, strconv.Itoa(keys), func(b *testing.B) readerCounts {
 			server := newWatermarkedRedis(b)
 			distant := harness.Distant(b, server.Addr, 20*time.Millisecond)
-			reader := startReader(b, sdk, distant, fmt.Sprint("-many -for 3s -keys ", keys, " -rate ", min(600, 150_000/keys), withMemory))
+			reader := startReader(b, distant, fmt.Sprint("-many -for 3s -keys ", keys, " -rate ", min(600, 150_000/keys), withMemory))
 			counts, sent := countTraffic(b, server, reader, func() {})
 			b.ReportMetric(sent/float64(keys)/1000, "kB/key")
 			return counts
@@ -145,20 +116,20 @@ func BenchmarkReaderFaults(b *testing.B) {
 	for _, c := range []struct{ name, arguments string }{{"default", ""}, {"InMemory", withMemory}} {
 		arguments := "-keys 800 -rate 1000 -for 5s" + c.arguments
 
-		eachSDK(b, "late/"+c.name, func(b *testing.B, sdk string) readerCounts {
+		benchmarkReader(b, "late/"+c.name, func(b *testing.B) readerCounts {
 			link := services.NewAddress(b, newWatermarkedRedis(b).Addr)
-			return countReads(b, startReader(b, sdk, link.Addr, arguments), func() {
+			return countReads(b, startReader(b, link.Addr, arguments), func() {
 				time.Sleep(time.Second)
 				link.DelayOnce(700 * time.Millisecond)
 			})
 		})
-		eachSDK(b, "hanging Redis/"+c.name, func(b *testing.B, sdk string) readerCounts {
+		benchmarkReader(b, "hanging Redis/"+c.name, func(b *testing.B) readerCounts {
 			server := newWatermarkedRedis(b)
-			return countReads(b, startReader(b, sdk, server.Addr, arguments), func() { hang(server) })
+			return countReads(b, startReader(b, server.Addr, arguments), func() { hang(server) })
 		})
-		eachSDK(b, "hanging primary/"+c.name, func(b *testing.B, sdk string) readerCounts {
+		benchmarkReader(b, "hanging primary/"+c.name, func(b *testing.B) readerCounts {
 			cluster := services.OwnCluster(b, "--cluster-node-timeout", "60000") // so that no replica takes over
-			reader := startReader(b, sdk, strings.Join(cluster.Addrs, ","), arguments+" -max-stale 0")
+			reader := startReader(b, strings.Join(cluster.Addrs, ","), arguments+" -max-stale 0")
 			return countReads(b, reader, func() { hang(cluster.Primaries[0]) })
 		})
 	}

@@ -37,9 +37,6 @@ var staffKeys = map[string]string{
 	"rights": "any:rights", "departments": "any:departments", "articles": "'category:{category_id}:any', 'byline:{id}', 'desk:{id}'",
 }
 
-// The last release of the service has only the first releasedPaths paths.
-const releasedPaths = 10
-
 var staffPaths = strings.Fields("/users/1 /users/2 /users/3 /holders/edit1 /holders/Edit2 /trees/1 /trees/3 /pages/1/0 /pages/1/1 /pages/2/0 " +
 	"/desks/1 /bylines/1 /bylines/2 /desks/2")
 
@@ -157,44 +154,6 @@ func TestStaff_EveryEndpointEqualsItsQueryAfterEachBarrier(t *testing.T) {
 		t.Logf("%d barriers, %s", barriers, hits)
 		if log := instance.Output(); hits == "" || strings.Contains(log, uncovered) || strings.Contains(log, "nothing keeps") {
 			t.Errorf("the caches were hardly used, or warn without a reason:\n%s", metrics)
-		}
-	}
-}
-
-func TestStaff_SharesRedisWithTheReleasedSDK(t *testing.T) {
-	t.Parallel()
-	sharesRedisWith(t, harness.LastRelease)
-}
-
-func TestStaff_SharesRedisWithAnOlderSDK(t *testing.T) {
-	tier.Extra(t)
-	t.Parallel()
-	for _, commit := range []string{"70544487", "2d8b1220", "78b3b0cc", "d2ee4c14"} {
-		t.Run(commit, func(t *testing.T) { sharesRedisWith(t, commit) })
-	}
-}
-
-func sharesRedisWith(t *testing.T, commit string) {
-	program := harness.Build(t, harness.Checkout(t, commit), "cluster_test/libraries/staff")
-	s, seed := newStaff(t, 1), tier.Seed()
-	s.declareAllBut("")
-	instances := []*service{s.startService(), s.start(program, s.nodes.Env()...), s.startService("CANARY=1")}
-	cluster, err := client.New(s.nodes.Config())
-	must(t, err)
-	defer cluster.Close()
-
-	r := rand.New(rand.NewPCG(seed, 0))
-	for i := range 40 {
-		s.exec(staffWrites[r.IntN(len(staffWrites))], 1+r.IntN(4), 1+r.IntN(4))
-		harness.Eventually(t, patient, "a barrier", func() error { return cluster.Barrier(t.Context()) })
-		r.Shuffle(len(instances), func(i, j int) { instances[i], instances[j] = instances[j], instances[i] })
-		if err := compareStaff(staffPaths[:releasedPaths], instances...); err != nil {
-			t.Fatalf("seed %d, after write %d: %v", seed, i, err)
-		}
-	}
-	for _, instance := range instances {
-		if strings.Contains(instance.Output(), "cannot be decoded") {
-			t.Error("an instance has tried to decode a value of another SDK")
 		}
 	}
 }

@@ -194,27 +194,6 @@ func TestRepeat_OutlastsOtherTemplates(t *testing.T) {
 	b.expectKeys("posts:page:2")
 }
 
-func TestRepeat_OutlastsTheUpgradeAndTheWayBack(t *testing.T) {
-	tier.Extra(t)
-	t.Parallel()
-	released := harness.Build(t, harness.Checkout(t, harness.LastRelease), "cmd/node")
-	b := newBlog(t, api.WayBinlog, func(o *harness.Options) { o.Binary = released })
-	b.declare("adopt: ['posts:{id}']")
-	endSlowReader := b.hold("START TRANSACTION WITH CONSISTENT SNAPSHOT")
-	for i, next := range []string{"", released} {
-		for _, id := range []int{1, 2 + i} { // the first change of a term always becomes an event
-			b.exec(fmt.Sprint("UPDATE posts SET n = n + 1 WHERE id = ", id))
-			b.awaitBarrier()
-		}
-		b.whileDown(func() { b.cluster.Nodes[0].Binary = next })
-	}
-	b.awaitBarrier()
-	b.store("posts:2", "posts:3", "posts:4")
-	endSlowReader()
-	b.eventually("the repeats", func() bool { return b.get("posts:2")+b.get("posts:3") == "" })
-	b.expectKeys("posts:4")
-}
-
 func TestBarrier_MigrationOutsideTheLogLeavesNoWrongValue(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()

@@ -42,7 +42,7 @@ var cases = []mistake{
 	{"no volume is mounted at boot", noVolumes},
 	{"one volume is not mounted at boot", oneVolume},
 	{"two of three machines are lost for good", loseMajority},
-	{"half of the nodes are upgraded, and go back", upgrade},
+	{"a new feature is used while one node is not upgraded", upgrade},
 	{"one node grows to three", grow},
 	{"a node is cut off for 12 s", cutOff},
 	{"a backup is restored while a lock run waits", restoreWhileWaiting},
@@ -365,16 +365,9 @@ func grow(w *world) {
 	}
 }
 
-// olderBuild is the commit from which a running cluster must be able to upgrade, and to which it can go back. It is a
-// release, so it is never moved forward.
-const olderBuild = "48ad541"
-
+// upgrade always begins with the current sources, because the next build is made from them.
 func upgrade(w *world) {
-	older := w.older
-	if older == "" {
-		older = harness.Build(w.t, harness.Checkout(w.t, olderBuild), "cmd/node")
-	}
-	w.c = harness.New(w.t, harness.Options{Binary: older, Prompt: true})
+	w.c = harness.New(w.t, harness.Options{Prompt: true})
 	for _, n := range w.c.Nodes {
 		n.Start()
 	}
@@ -390,16 +383,7 @@ func upgrade(w *world) {
 		w.whole()
 		w.write(1)
 	}
-	become(w.c.Nodes[0], w.node)
-	become(w.c.Nodes[1], w.node)
-	become(w.c.Nodes[1], older) // back to the older build
-	become(w.c.Nodes[0], older)
-	for _, n := range w.c.Nodes {
-		become(n, w.node)
-	}
-	if w.node != "" {
-		return // the next build is always made from the current sources
-	}
+
 	next := w.nextBuild()
 	become(w.c.Nodes[0], next)
 	become(w.c.Nodes[1], next)

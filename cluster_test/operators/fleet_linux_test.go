@@ -2,12 +2,9 @@ package operators
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
-	"os"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -29,19 +26,6 @@ type fleet struct {
 }
 
 type fleetCounts struct{ Holding, Lost, Stolen, Doubles, Current, Behind int }
-
-// buildFleet builds the program with the SDK of a commit, or for "" with the present SDK.
-func buildFleet(t *testing.T, commit string) string {
-	if commit == "" {
-		return harness.Build(t, "", fleetFolder)
-	}
-	sources := harness.Checkout(t, commit)
-	err := os.CopyFS(filepath.Join(sources, fleetFolder), os.DirFS(filepath.Join(harness.Root(t), fleetFolder)))
-	if err != nil && !errors.Is(err, fs.ErrExist) {
-		t.Fatal(err)
-	}
-	return harness.Build(t, sources, fleetFolder)
-}
 
 func startFleet(t *testing.T, c *harness.Cluster, program string) *fleet {
 	f := &fleet{t: t, addr: harness.FreeAddr(t)}

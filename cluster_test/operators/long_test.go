@@ -15,7 +15,6 @@ var builds options
 func TestMain(m *testing.M) {
 	flag.StringVar(&builds.node, "node", "", "another build of quiesce-node")
 	flag.StringVar(&builds.quiesce, "quiesce", "", "another build of quiesce")
-	flag.StringVar(&builds.older, "older", "", "the build of quiesce-node from which the upgrade begins")
 	if tier.IsLong() {
 		harness.Isolate()
 	}

@@ -1,10 +1,8 @@
 package operators
 
 import (
-	"cmp"
 	"crypto/tls"
 	"flag"
-	"fmt"
 	"math"
 	"net/http"
 	"net/url"
@@ -22,8 +20,6 @@ import (
 )
 
 const (
-	releasedSDK = "7249c6a6" // the last release whose SDK multiplies its load
-
 	lockShare    = 0.1 // of a core, for each node
 	barrierShare = 0.2 // the second tenth is for the cache
 	clientsStep  = 300
@@ -44,7 +40,7 @@ const (
 var (
 	nodesOf     = flag.String("nodes-of", "", "the commit whose nodes meet the overload")
 	clientCount = flag.Int("clients", 0, "clients in the overload; 0 for two thirds of what the nodes carry")
-	writeRate   = flag.Int("writes", 0, "writes with a barrier in each second of the overload; 0 for 450, or 300 with the released SDK")
+	writeRate   = flag.Int("writes", 450, "writes with a barrier in each second of the overload")
 )
 
 // storm is one case of overload.
@@ -57,9 +53,6 @@ type storm struct {
 	writes  int           // in a second, each with a barrier
 	calm    time.Duration // that the nodes have needed to admit the clients a few at a time
 
-	// The released SDK can keep the nodes overloaded, which is a documented limit. Its cases report that, and fail only for a lock with
-	// two holders.
-	mayCollapse    bool
 	unhealthyNodes atomic.Int64
 }
 
@@ -68,37 +61,28 @@ func TestLong_ClusterComesBackFromOverload(t *testing.T) {
 	tier.Long(t)
 	total.Overload = map[string]float64{}
 	harness.CommandLine(t) // so that no compiler runs beside a case
-	for _, sdk := range []struct {
-		name, commit string
-		writes       int
+	for _, c := range []struct {
+		figure, name string
+		play         func(*storm)
 	}{
-		{"present", "", 450},
-		{"released", releasedSDK, 300}, // it sends a request for each barrier, so 450 would take all of the leader's time without any fault
+		{"failover", "the leader is killed", (*storm).killLeader},
+		{"restart", "all clients restart", (*storm).restartClients},
+		{"stall", "MySQL stalls under barriers", (*storm).stallMySQL},
 	} {
-		for _, c := range []struct {
-			figure, name string
-			play         func(*storm)
-		}{
-			{"failover", "the leader is killed", (*storm).killLeader},
-			{"restart", "all clients restart", (*storm).restartClients},
-			{"stall", "MySQL stalls under barriers", (*storm).stallMySQL},
-		} {
-			long.Case(t, fmt.Sprintf("overload with the %s SDK: %s", sdk.name, c.name), func(t *testing.T) {
-				if *clientCount == 0 && !t.Run("capacity", findCapacity) {
-					return
-				}
-				s := &storm{t: t, program: buildFleet(t, sdk.commit), clients: *clientCount, writes: cmp.Or(*writeRate, sdk.writes),
-					mayCollapse: sdk.commit == releasedSDK}
-				c.play(s)
-				s.awaitRecovery(sdk.name + "_" + c.figure)
-			})
-		}
+		long.Case(t, "overload: "+c.name, func(t *testing.T) {
+			if *clientCount == 0 && !t.Run("capacity", findCapacity) {
+				return
+			}
+			s := &storm{t: t, program: harness.Build(t, "", fleetFolder), clients: *clientCount, writes: *writeRate}
+			c.play(s)
+			s.awaitRecovery(c.figure)
+		})
 	}
 }
 
-// findCapacity adds clients with the released SDK at a calm pace, until one of them loses its lock or cannot get it.
+// findCapacity adds clients at a calm pace, until one of them loses its lock or cannot get it.
 func findCapacity(t *testing.T) {
-	s := &storm{t: t, program: buildFleet(t, releasedSDK)}
+	s := &storm{t: t, program: harness.Build(t, "", fleetFolder)}
 	s.startNodes(harness.Options{})
 	s.limit(lockShare)
 	carried := 0
@@ -208,7 +192,7 @@ func (s *storm) awaitRecovery(figure string) {
 	total.Overload[figure+"_unhealthy_nodes"] = float64(s.unhealthyNodes.Load())
 	if !hasRecovered {
 		total.Overload[figure+"_clients_not_recovered"] = float64(s.clients - after.Holding)
-		s.reportCollapse("%v after the fault, not all of %d clients work: %+v", recoverWithin, s.clients, after)
+		s.t.Errorf("%v after the fault, not all of %d clients work: %+v", recoverWithin, s.clients, after)
 		return
 	}
 
@@ -223,13 +207,6 @@ func (s *storm) awaitRecovery(figure string) {
 	total.Overload[figure+"_locks_lost"] = float64(after.Lost - before.Lost)
 	if before.Current > 0 {
 		total.Overload[figure+"_barriers_failed"] = float64(after.Behind - before.Behind)
-	}
-}
-
-func (s *storm) reportCollapse(format string, arguments ...any) {
-	s.t.Logf(format, arguments...)
-	if !s.mayCollapse {
-		s.t.Fail()
 	}
 }
 
@@ -251,7 +228,7 @@ func (s *storm) checkHealth(n *harness.Node) {
 			failures++
 			if failures == 3 {
 				s.unhealthyNodes.Add(1)
-				s.reportCollapse("%s would have been killed: %v", n.ID, err)
+				s.t.Errorf("%s would have been killed: %v", n.ID, err)
 				return
 			}
 		}

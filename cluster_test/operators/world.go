@@ -16,8 +16,8 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 )
 
-// options has the paths of programs. "" means the current sources, and for older the commit olderBuild.
-type options struct{ node, quiesce, older string }
+// options has the paths of programs. "" means the current sources.
+type options struct{ node, quiesce string }
 
 // world is the cluster of one case, with everything that the cluster has acknowledged.
 type world struct {

@@ -110,7 +110,7 @@ func hasTrackedCaches(t *testing.T, state *fsm.State, prefix string) {
 func TestFolder_NodeFinishesTheFanOutsAndRemovesTheResidueOfARelease(t *testing.T) {
 	t.Parallel()
 	pair, cache := services.Own(t), services.OwnRedis(t)
-	s := &shop{t: t, db: fillAsRecorded(t, "7249c6a6", pair.MySQLDSN, cache)}
+	db := fillAsRecorded(t, "7249c6a6", pair.MySQLDSN, cache)
 	get := func(key string) string { return cache.Client.Get(t.Context(), key).Val() }
 	awaitValue := func(key, want string) {
 		harness.Until(t, key+" holds "+want, func() bool { return get(key) == want })
@@ -135,10 +135,10 @@ func TestFolder_NodeFinishesTheFanOutsAndRemovesTheResidueOfARelease(t *testing.
 		})
 	}
 
-	s.exec("UPDATE late_rates SET rate = 7")
-	s.exec("UPDATE late_users SET name = 'Ed' WHERE id = 1")
-	s.exec("UPDATE late_bills_1 SET total = 11")
-	s.exec("UPDATE notes SET body = 'Second'")
+	services.Exec(t, db, "UPDATE late_rates SET rate = 7")
+	services.Exec(t, db, "UPDATE late_users SET name = 'Ed' WHERE id = 1")
+	services.Exec(t, db, "UPDATE late_bills_1 SET total = 11")
+	services.Exec(t, db, "UPDATE notes SET body = 'Second'")
 	awaitValue("late_talk:1", `{"id":1,"begins":"2024-07-01T12:00:00+08:00","free":true,"user_id":1,"speaker":{"id":1,"name":"Ed"}}`)
 	awaitValue("late_bill:1", `{"id":1,"amount":11}`)
 	awaitValue("notes:1", `{"id":1,"body":"Second"}`)

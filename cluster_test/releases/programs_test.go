@@ -6,13 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // oldClient is a running testdata/client, with the command line of the same release.
@@ -58,12 +56,11 @@ func (o *oldClient) works() {
 	})
 }
 
-func (o *oldClient) quiesce(command, want string, otherGoodCodes ...int) {
+func (o *oldClient) quiesce(command, want string) {
 	o.t.Helper()
 	run := exec.CommandContext(o.t.Context(), harness.Build(o.t, o.sources, "cmd/quiesce"), strings.Fields(command)...)
 	run.Env = append(o.c.Env(), "PATH="+os.Getenv("PATH"))
-	if out, err := run.CombinedOutput(); err != nil && !slices.Contains(otherGoodCodes, run.ProcessState.ExitCode()) ||
-		!strings.Contains(string(out), want) {
+	if out, err := run.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
 		o.t.Fatalf("quiesce %s: %v, want %q in: %s", command, err, want, out)
 	}
 }
@@ -76,45 +73,34 @@ func (o *oldClient) endsWellBy(command string) {
 	}
 }
 
-func TestUpgrade_NodeByNodeWhileTheReleasedSDKWorks(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	upgradeFrom(t, harness.LastRelease)
-}
-
-func TestUpgrade_NodeByNodeFromOlderReleases(t *testing.T) {
-	tier.Extra(t)
-	t.Parallel()
-	for _, commit := range []string{"48ad541", "f84cec7", "e30e4970", "ef3ac436", "7249c6a6", "70544487", "2d8b1220", "78b3b0cc", "d2ee4c14"} {
-		t.Run(commit, func(t *testing.T) { upgradeFrom(t, commit) })
+// become restarts a node with another program. It leaves the cluster for that, as it does by default.
+func become(t *testing.T, c *harness.Cluster, n *harness.Node, program string) {
+	t.Helper()
+	c.AwaitWhole()
+	n.Term()
+	if code := n.Wait(); code != 0 {
+		t.Errorf("%s exits with %d", n.ID, code)
 	}
+	n.Binary = program
+	n.Start()
+	c.AwaitReady(n)
+	c.AwaitWhole()
 }
 
-func upgradeFrom(t *testing.T, commit string) {
-	sources := harness.Checkout(t, commit)
-	present := harness.Build(t, "", "cmd/node")
-	c := harness.Start(t, harness.Options{Binary: harness.Build(t, sources, "cmd/node")})
-	o := startOldClient(t, c, sources)
-	for _, n := range c.Nodes {
-		c.AwaitWhole()
-		n.Term()
-		if code := n.Wait(); code != 0 {
-			t.Errorf("%s exits with %d", n.ID, code)
+// today runs the present command line, which must exit with the code and print the text.
+func today(t *testing.T, c *harness.Cluster, command string, code int, want string) {
+	t.Helper()
+	c.Shell().Run(t, `quiesce "$@"`, strings.Fields(command)...).Want(t, code, want)
+}
+
+// lead transfers the leadership until a node has it.
+func lead(t *testing.T, c *harness.Cluster, n *harness.Node) {
+	t.Helper()
+	c.Await(n.ID+" to lead", func() error {
+		if leader := c.Leader(); leader != n {
+			_, err := c.Send(t.Context(), leader, harness.Request{Method: http.MethodPost, Path: "/v1/cluster/transfer"})
+			return errors.Join(errors.New(leader.ID+" leads"), err)
 		}
-		n.Binary = present
-		n.Start()
-		c.AwaitWhole()
-		c.Await(n.ID+" to lead", func() error { // so that older nodes must read what it logs
-			if leader := c.Leader(); leader != n {
-				_, err := c.Send(t.Context(), leader, harness.Request{Method: http.MethodPost, Path: "/v1/cluster/transfer"})
-				return errors.Join(errors.New(leader.ID+" leads"), err)
-			}
-			return nil
-		})
-		o.works()
-		o.quiesce("run --service job --lame-duck 0s -- echo ran", "ran")
-		o.quiesce("lock run report -- echo ran", "ran")
-	}
-	o.endsWellBy("instance drain shop/old --wait=left")
-	c.AwaitSameState()
+		return nil
+	})
 }

@@ -74,7 +74,7 @@ func TestFolder_NodeTakesOverTheShardsAndTheClaimsOfARelease(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	pair, cache := services.Own(t), services.OwnRedis(t)
-	s := &shop{t: t, db: fillAsRecorded(t, "ef3ac436", pair.MySQLDSN, cache)}
+	db := fillAsRecorded(t, "ef3ac436", pair.MySQLDSN, cache)
 	get := func(key string) string { return cache.Client.Get(t.Context(), key).Val() }
 	released := get("sale:2")
 	if cache.Do("DEL", "sale:2") != int64(1) {
@@ -83,9 +83,9 @@ func TestFolder_NodeTakesOverTheShardsAndTheClaimsOfARelease(t *testing.T) {
 	cache.Do("SET", "query:tags:all", "what a reader stored")
 
 	c := startOnServers(t, "ef3ac436", pair.MySQLDSN, cache)
-	s.exec("UPDATE tenant_a.members SET name = 'Ed'")
-	s.exec("UPDATE archive.letters SET title = 'Second'")
-	s.exec("UPDATE tags SET name = 'newer'")
+	services.Exec(t, db, "UPDATE tenant_a.members SET name = 'Ed'")
+	services.Exec(t, db, "UPDATE archive.letters SET title = 'Second'")
+	services.Exec(t, db, "UPDATE tags SET name = 'newer'")
 	for key, want := range map[string]string{"sale:2": released, "t:a:member:1": `{"id":1,"name":"Ed"}`, "letters:1": `{"id":1,"title":"Second"}`,
 		"query:tags:all": ""} {
 		harness.Until(t, key+" holds "+want, func() bool { return get(key) == want })

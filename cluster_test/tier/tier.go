@@ -39,8 +39,8 @@ func Full(t testing.TB) {
 	}
 }
 
-// Extra skips a test that has to compile much other code, such as a framework or a release that is neither the newest nor the
-// oldest. scripts/test.sh --extras finds this call in the source, so it must stand in the test itself.
+// Extra skips a test that has to compile much other code, such as a framework or a further release.
+// scripts/test.sh --extras finds this call in the source, so it must stand in the test itself.
 func Extra(t testing.TB) {
 	t.Helper()
 	if !strings.HasSuffix(callersCaller(), "."+t.Name()) {
