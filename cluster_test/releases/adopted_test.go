@@ -124,10 +124,14 @@ func fillRedisAsRecorded(t *testing.T, commit string, cache *services.RedisServe
 // startOnServers starts a node on the data folder of a release, with a source and a target.
 func startOnServers(t *testing.T, commit, dsn string, cache *services.RedisServer) *harness.Cluster {
 	c, _ := onFolder(t, commit, "wal")
+	startWithServers(c, dsn, cache)
+	return c
+}
+
+func startWithServers(c *harness.Cluster, dsn string, cache *services.RedisServer) {
 	n := c.Nodes[0]
 	n.Settings["sources"] = fmt.Sprintf("{main: {dsn: %q, binlog: {dsn: %[1]q}}}", dsn)
 	n.Settings["targets"] = fmt.Sprintf("{cache: {addr: %q}}", cache.Addr)
 	n.Start()
 	c.AwaitReady()
-	return c
 }
