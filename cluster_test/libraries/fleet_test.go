@@ -19,8 +19,8 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
-// startFleet starts eight instances whose loads are slow, because MySQL is far away. Two are canaries, which have InMemory.
-// Their Redis is far away too, so that a pipeline from before a change is still under way after its barrier.
+// startFleet starts eight instances whose loads are slow, because MySQL is far away. Two are canaries, and two have the SDK of the
+// last release. The canaries have InMemory. Their Redis is far away too, so that a pipeline from before a change is still under way after its barrier.
 func (s staff) startFleet() (instances, canaries []*service) {
 	config, err := mysql.ParseDSN(s.dsn)
 	must(s, err)
@@ -29,10 +29,11 @@ func (s staff) startFleet() (instances, canaries []*service) {
 	distant := "MYSQL_DSN=" + config.FormatDSN()
 	distantRedis := "REDIS_ADDR=" + harness.Distant(s, s.server.Addr, 80*time.Millisecond)
 
+	released := harness.Build(s.T, harness.Checkout(s.T, harness.LastRelease), "cluster_test/libraries/staff")
 	for range 2 {
 		canary := s.startService(distant, distantRedis, "CANARY=1")
 		canaries = append(canaries, canary)
-		instances = append(instances, s.startService(distant), s.startService(distant), s.startService(distant), canary)
+		instances = append(instances, s.startService(distant), s.startService(distant), canary, s.start(released, append(s.nodes.Env(), distant)...))
 	}
 	return instances, canaries
 }

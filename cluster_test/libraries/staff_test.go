@@ -158,6 +158,33 @@ func TestStaff_EveryEndpointEqualsItsQueryAfterEachBarrier(t *testing.T) {
 	}
 }
 
+func TestStaff_SharesRedisWithTheReleasedSDK(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	program := harness.Build(t, harness.Checkout(t, harness.LastRelease), "cluster_test/libraries/staff")
+	s, seed := newStaff(t, 1), tier.Seed()
+	s.declareAllBut("")
+	instances := []*service{s.startService(), s.start(program, s.nodes.Env()...), s.startService("CANARY=1")}
+	cluster, err := client.New(s.nodes.Config())
+	must(t, err)
+	defer cluster.Close()
+
+	r := rand.New(rand.NewPCG(seed, 0))
+	for i := range 40 {
+		s.exec(staffWrites[r.IntN(len(staffWrites))], 1+r.IntN(4), 1+r.IntN(4))
+		harness.Eventually(t, patient, "a barrier", func() error { return cluster.Barrier(t.Context()) })
+		r.Shuffle(len(instances), func(i, j int) { instances[i], instances[j] = instances[j], instances[i] })
+		if err := compareStaff(staffPaths, instances...); err != nil {
+			t.Fatalf("seed %d, after write %d: %v", seed, i, err)
+		}
+	}
+	for _, instance := range instances {
+		if strings.Contains(instance.Output(), "cannot be decoded") {
+			t.Error("an instance has tried to decode a value of another SDK")
+		}
+	}
+}
+
 func TestStaff_LogNamesEachTableThatIsLeftOut(t *testing.T) {
 	t.Parallel()
 	s := newStaff(t, 1)

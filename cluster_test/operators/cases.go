@@ -405,18 +405,17 @@ func upgrade(w *world) {
 
 // nextBuild returns the path of a build with a higher feature level, which it needs for pausing the outbox.
 func (w *world) nextBuild() string {
-	original := filepath.Join(harness.Root(w.t), "fsm", "command.go")
+	original := filepath.Join(harness.Root(w.t), "fsm", "level.go")
 	text, err := os.ReadFile(original)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	changed := strings.NewReplacer(
-		fmt.Sprintf("const Level = %d\n", fsm.Level), fmt.Sprintf("const Level = %d\n", fsm.Level+1),
-		"var levels = map[Kind]int{", fmt.Sprintf("var levels = map[Kind]int{kindPauseOutbox: %d,", fsm.Level+1)).Replace(string(text))
+	changed := strings.Replace(string(text), fmt.Sprintf("\tLevel = %d\n", fsm.Level), fmt.Sprintf("\tLevel = %d\n", fsm.Level+1), 1) +
+		"\nfunc (PauseOutbox) level() int { return Level }\n"
 	dir := w.t.TempDir()
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{original: filepath.Join(dir, "command.go.txt")}})
+	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{original: filepath.Join(dir, "level.go.txt")}})
 	if err == nil {
-		err = errors.Join(os.WriteFile(filepath.Join(dir, "command.go.txt"), []byte(changed), 0o600), os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
+		err = errors.Join(os.WriteFile(filepath.Join(dir, "level.go.txt"), []byte(changed), 0o600), os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
 	}
 	if err != nil {
 		w.t.Fatal(err)

@@ -36,6 +36,7 @@ func TestPrograms_OfEarlierReleasesBuild(t *testing.T) {
 	harness.Build(t, harness.Checkout(t, "51764f6"), "cmd/node")
 	harness.Build(t, harness.Checkout(t, "d2ee4c14"), "cmd/node")
 	buildRelease(t, harness.LastRelease)
+	harness.Build(t, harness.Checkout(t, harness.LastRelease), staff)
 	harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), oldClient)
 }
 
