@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/solo"
 )
 
@@ -306,7 +307,7 @@ func TestAccess_FormerLeaderRefusesNoTokenForGood(t *testing.T) {
 	if r := e.do(post, "/v1/sessions", `{"ttl_ms":5000}`); r.problem(t).Code != api.CodeTokenInvalid {
 		t.Errorf("%d %s", r.status, r.body)
 	}
-	e.rep.fail(ErrNotApplied)
+	e.rep.fail(replica.ErrNotApplied)
 	if r := e.do(post, "/v1/sessions", `{"ttl_ms":5000}`); r.problem(t).Code != api.CodeNotApplied {
 		t.Errorf("%d %s", r.status, r.body)
 	}
@@ -317,7 +318,7 @@ func TestAccess_LeaderThatStepsDownDuringARequestRefusesNoTokenForGood(t *testin
 	for calls := range int64(4) {
 		e := closedEdge(t)
 		e.authorization = token.Token{ID: fsm.TokenIDMin + 7}.Header()
-		e.rep.fail(ErrNotApplied)
+		e.rep.fail(replica.ErrNotApplied)
 		e.rep.leadsFor.Store(calls + 1)
 		if r := e.do(post, "/v1/sessions", `{"ttl_ms":5000}`); r.status != 503 {
 			t.Errorf("after %d calls: %d %s", calls+1, r.status, r.body)
@@ -330,8 +331,8 @@ func TestAccess_FollowerLeavesAnUnknownTokenToTheLeader(t *testing.T) {
 	leader, follower := closedEdge(t), closedEdge(t)
 	server := httptest.NewServer(leader.engine)
 	defer server.Close()
-	follower.rep.leader.Store(&Leader{ID: "other", HTTPAddr: server.Listener.Addr().String()})
-	follower.rep.fail(ErrNotApplied)
+	follower.rep.leader.Store(&replica.Leader{ID: "other", HTTPAddr: server.Listener.Addr().String()})
+	follower.rep.fail(replica.ErrNotApplied)
 	follower.authorization = token.Token{ID: fsm.TokenIDMin + 7}.Header()
 	if r := follower.do(get, "/v1/locks?consistency=stale", ""); r.problem(t).Code != api.CodeTokenInvalid {
 		t.Errorf("%d %s", r.status, r.body)

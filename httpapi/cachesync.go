@@ -35,8 +35,7 @@ func (s *Server) putMapping() operation[json.RawMessage, api.MappingVersion] {
 				next.Residue.Types = nil // only the plan of a cache looks whose keys it would replace
 			}
 			return fsm.PutMapping{Name: c.subject, Source: checked.Source, Sources: checked.Sources, Target: checked.Target, Table: checked.Table, Spec: checked.Spec,
-				Columns: checked.Columns, IfRevision: c.ifMatch, Extended: checked.Extended, Broad: checked.Broad, Qualified: checked.Qualified,
-				Zoned: checked.Zoned, Succession: checked.Succession, MinLevel: checked.MinLevel}, nil
+				Columns: checked.Columns, IfRevision: c.ifMatch, Succession: checked.Succession, MinLevel: checked.MinLevel}, nil
 		},
 		answer: func(r fsm.Result) (api.MappingVersion, int) {
 			return api.MappingVersion{Name: r.Mapping.Name, Revision: r.Mapping.Revision}, http.StatusOK
@@ -228,14 +227,9 @@ func (s *Server) keyTimeline(ctx context.Context, in *timelineQuery) (*answer[ap
 	if err != nil {
 		return nil, err
 	}
-	out := &answer[api.KeyTimeline]{Status: http.StatusOK, Index: s.revision(), Body: api.KeyTimeline{Entries: []api.KeyEntry{}}}
-	if s.cfg.Outbox != nil {
-		out.Body = s.cfg.Outbox.Timeline(ref)
-	}
-	if s.cfg.Caches != nil {
-		if found := s.cfg.Caches.Status(in.Mapping); len(found) == 1 {
-			out.Body.Cache = new(cacheShownTo(exchangeOf(ctx).who(), found[0]))
-		}
+	out := &answer[api.KeyTimeline]{Status: http.StatusOK, Index: s.revision(), Body: s.cfg.Outbox.Timeline(ref)}
+	if found := s.cfg.Caches.Status(in.Mapping); len(found) == 1 {
+		out.Body.Cache = new(cacheShownTo(exchangeOf(ctx).who(), found[0]))
 	}
 	return out, nil
 }

@@ -12,25 +12,14 @@ import (
 	"github.com/quiescehq/quiesce/internal/explain"
 )
 
-// cacheBarriers is an optional part of Caches.
-type cacheBarriers interface {
-	// Barrier waits until some caches have the changes that were committed before the call, or until ctx ends. served is
-	// false if the leader's tasks did not run all that time.
-	Barrier(ctx context.Context, caches []string) (result api.BarrierResult, served bool)
-}
-
 func (s *Server) barrier(ctx context.Context, b *api.Barrier) (*answer[api.BarrierResult], error) {
-	barriers, able := s.cfg.Caches.(cacheBarriers)
-	if !able {
-		return nil, problem(api.CodeNotFound, "this server does not deliver to caches")
-	}
 	term := s.appliedTerm()
 	caches, forbidden, err := s.coveredCaches(ctx, b.Caches)
 	if err != nil {
 		return nil, err
 	}
 	waiting, stop := s.untilDraining(ctx, time.Duration(b.WaitMs)*time.Millisecond)
-	result, served := barriers.Barrier(waiting, caches)
+	result, served := s.cfg.Caches.Barrier(waiting, caches)
 	stop()
 	result.Empty = len(caches) == 0 && forbidden
 	if result.Incident != nil {

@@ -14,11 +14,6 @@ import (
 
 const orphanPageTimeout = 8 * time.Second
 
-// orphanLister is the optional part of [Reconciliations] that reads Redis.
-type orphanLister interface {
-	Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.KeyCursor) ([]api.Orphan, fsm.KeyCursor, error)
-}
-
 type orphanQuery struct {
 	Cursor string `query:"cursor" maxLength:"512" doc:"From the page before"`
 }
@@ -39,14 +34,9 @@ func (s *Server) listOrphans(ctx context.Context, query *orphanQuery) (*answer[a
 	}
 
 	out := &answer[api.Orphans]{Index: s.revision(), Body: api.Orphans{Keys: []api.Orphan{}}}
-	lister, canList := s.cfg.Reconciliations.(orphanLister)
-	if !canList {
-		return nil, problem(api.CodeTargetUnreachable, "this node cannot list the keys of Redis")
-	}
-
 	bounded, cancel := context.WithTimeout(ctx, orphanPageTimeout)
 	defer cancel()
-	keys, next, err := lister.Orphans(bounded, record, at)
+	keys, next, err := s.cfg.Reconciliations.Orphans(bounded, record, at)
 	if err != nil {
 		return nil, problem(api.CodeTargetUnreachable, fmt.Sprintf("the keys could not be listed: %v; see quiesce cache status %s", err, record.Mapping))
 	}

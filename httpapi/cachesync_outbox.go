@@ -51,8 +51,8 @@ func (s *Server) waitEvent(ctx context.Context, b *api.WaitEvent) (*answer[api.E
 	if err != nil {
 		return nil, err
 	}
-	w := s.rep.Watch("events", ref.Mapping+"\x00"+ref.PK)
-	defer w.Close()
+	changed, stop := s.rep.Watch("events", ref.Mapping+"\x00"+ref.PK)
+	defer stop()
 	patience := time.NewTimer(time.Duration(b.WaitMs) * time.Millisecond)
 	defer patience.Stop()
 	lost, leave := s.leading.await()
@@ -66,7 +66,7 @@ func (s *Server) waitEvent(ctx context.Context, b *api.WaitEvent) (*answer[api.E
 			return out, nil
 		}
 		select {
-		case <-w.Wake():
+		case <-changed:
 			continue
 		case <-patience.C:
 		case <-lost:
@@ -117,7 +117,7 @@ func (s *Server) listEvents(v view, q *eventListing, p *page) api.Events {
 func (s *Server) eventOf(v view, e fsm.Event, blocked string) api.Event {
 	out := api.Event{Mapping: e.Mapping, PK: parts(e.PK), State: api.EventPending, Blocked: blocked, Token: e.Token, AgeMs: v.since(e.EnqueuedAt),
 		Attempts: e.Attempts, NextInMs: v.until(e.NextAt), Failure: e.Failure, Detail: e.Detail, Reconciliation: e.Reconciliation}
-	if s.cfg.Outbox != nil && s.cfg.Outbox.Sent(fsm.RowRef{Mapping: e.Mapping, PK: e.PK}) {
+	if s.cfg.Outbox.Sent(fsm.RowRef{Mapping: e.Mapping, PK: e.PK}) {
 		out.State, out.Blocked = api.EventSent, ""
 	}
 	return out
@@ -129,18 +129,11 @@ func (s *Server) held(v view) func(mapping string) string {
 	return func(mapping string) string {
 		why, ok := known[mapping]
 		if !ok {
-			why = s.heldUp(v, mapping, s.delivery(mapping))
+			why = s.heldUp(v, mapping, s.cfg.Outbox.Delivery(mapping))
 			known[mapping] = why
 		}
 		return why
 	}
-}
-
-func (s *Server) delivery(mapping string) Delivery {
-	if s.cfg.Outbox == nil {
-		return Delivery{}
-	}
-	return s.cfg.Outbox.Delivery(mapping)
 }
 
 func (s *Server) heldUp(v view, mapping string, d Delivery) string {
@@ -161,10 +154,7 @@ func (s *Server) outboxStats(ctx context.Context, in *Consistent) (*answer[api.O
 	who := exchangeOf(ctx).who()
 	s.view(func(v view) { out.Body = s.statsOf(v) })
 	out.Index = out.Body.Index
-	out.Body.Breakers, out.Body.Relays = s.breakers(), []api.Relay{}
-	if s.cfg.Relays != nil {
-		out.Body.Relays = s.cfg.Relays.Relays()
-	}
+	out.Body.Breakers, out.Body.Relays = s.cfg.Outbox.Breakers(), s.cfg.Relays.Relays()
 	s.addEvidence(&out.Body)
 	hidden := func(name string) bool { return !who.rights.Cover(access.Read, scopeName(name)) }
 	out.Body.Captures = slices.DeleteFunc(out.Body.Captures, func(c api.Capture) bool { return hidden(c.Source) })
@@ -175,18 +165,11 @@ func (s *Server) outboxStats(ctx context.Context, in *Consistent) (*answer[api.O
 	return out, nil
 }
 
-func (s *Server) breakers() []api.Breaker {
-	if s.cfg.Outbox == nil {
-		return []api.Breaker{}
-	}
-	return s.cfg.Outbox.Breakers()
-}
-
 func (s *Server) statsOf(v view) api.OutboxStats {
 	out := api.OutboxStats{Index: v.Revision(), Pending: v.PendingCount(), Prepared: v.PreparedCount(), Dead: v.DeadCount(),
 		Mappings: []api.MappingOutbox{}, Pauses: []api.OutboxPause{}}
 	v.Mappings("", func(m fsm.Mapping) bool {
-		d := s.delivery(m.Name)
+		d := s.cfg.Outbox.Delivery(m.Name)
 		x := api.MappingOutbox{Mapping: m.Name, Pending: v.Pending(m.Name), Dead: v.Dead(m.Name), LagMs: lagOf(v, m.Name), Delivered: d.Delivered,
 			Superseded: d.Superseded, Failed: d.Failed, Blocked: s.heldUp(v, m.Name, d), DeadBy: map[string]int{}}
 		for _, c := range v.DeadBy(m.Name) {
@@ -308,7 +291,7 @@ func (s *Server) nudge(ctx context.Context, in *api.Nudge) (*answer[nothing], er
 	if p := checkSlug("body.source", in.Source); p != nil {
 		return nil, p
 	}
-	if s.cfg.Relays == nil || !s.cfg.Relays.Nudge(in.Source) {
+	if !s.cfg.Relays.Nudge(in.Source) {
 		if err := s.fresh(ctx, api.Linearizable); err != nil {
 			return nil, err // another node may lead now
 		}

@@ -17,19 +17,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
-// cachePlanner is an optional part of Mappings, with the same errors.
-type cachePlanner interface {
-	// PlanCache calls permit for each source or target before it uses it, and returns the error of that call.
-	PlanCache(ctx context.Context, name string, request api.CacheRequest, permit func(server string) error) (api.CachePlan, error)
-	// CacheCommand returns the command for a plan without obstacles.
-	CacheCommand(ctx context.Context, plan api.CachePlan) (fsm.PutCache, error)
-}
-
-// cacheSurveyor is an optional part of Mappings, with the same errors. permit is as for PlanCache.
-type cacheSurveyor interface {
-	SurveyCache(ctx context.Context, name string, request api.SurveyRequest, permit func(server string) error) (api.Survey, error)
-}
-
 func (s *Server) surveyCache(ctx context.Context, request *api.SurveyRequest) (*answer[api.Survey], error) {
 	name, p := exchangeOf(ctx).subject()
 	if p != nil {
@@ -47,14 +34,10 @@ func (s *Server) surveyAll(ctx context.Context, request *api.SurveyRequest) (*an
 }
 
 func (s *Server) survey(ctx context.Context, name string, request *api.SurveyRequest) (*answer[api.Survey], error) {
-	surveyor, ok := s.cfg.Mappings.(cacheSurveyor)
-	if !ok {
-		return nil, problem(api.CodeNotFound, "this server has no sources")
-	}
 	if err := s.fresh(ctx, api.Linearizable); err != nil {
 		return nil, err
 	}
-	found, err := surveyor.SurveyCache(ctx, name, *request, func(server string) error { return permit(ctx, access.Operate, server) })
+	found, err := s.cfg.Mappings.SurveyCache(ctx, name, *request, func(server string) error { return permit(ctx, access.Operate, server) })
 	if _, refused := errors.AsType[*refusal](err); refused {
 		return nil, err
 	} else if err != nil {
@@ -91,11 +74,7 @@ func (s *Server) planForReader(ctx context.Context, name string, request *api.Ca
 
 // plan requires the level for the cache and for each of its servers.
 func (s *Server) plan(ctx context.Context, name string, request *api.CacheRequest, level access.Level) (api.CachePlan, error) {
-	planner, ok := s.cfg.Mappings.(cachePlanner)
-	switch {
-	case !ok:
-		return api.CachePlan{}, problem(api.CodeNotFound, "this server has no sources")
-	case len(request.Spec) > api.SpecBytesMax:
+	if len(request.Spec) > api.SpecBytesMax {
 		return api.CachePlan{}, overLimit(api.CodeMappingInvalid, fmt.Sprintf("the specification has %d bytes", len(request.Spec)), api.SpecBytesMax)
 	}
 
@@ -109,7 +88,7 @@ func (s *Server) plan(ctx context.Context, name string, request *api.CacheReques
 		return api.CachePlan{}, err
 	}
 
-	plan, err := planner.PlanCache(ctx, name, *request, func(server string) error { return permit(ctx, level, server) })
+	plan, err := s.cfg.Mappings.PlanCache(ctx, name, *request, func(server string) error { return permit(ctx, level, server) })
 	if request.NoRows {
 		hideRows(&plan)
 	}
@@ -164,7 +143,7 @@ func (s *Server) putCache() operation[api.CacheRequest, api.MappingVersion] {
 			if c.body.Revision != nil {
 				plan.Revision = *c.body.Revision
 			}
-			command, err := s.cfg.Mappings.(cachePlanner).CacheCommand(ctx, plan)
+			command, err := s.cfg.Mappings.CacheCommand(ctx, plan)
 			if err != nil {
 				return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
 			}

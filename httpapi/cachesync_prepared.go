@@ -41,7 +41,7 @@ func (s *Server) prepareEvents() operation[api.PrepareEvents, api.Prepared] {
 				m, _ := st.Mapping(c.body.Events[0].Mapping)
 				source = m.Source
 			})
-			if s.cfg.Relays != nil && !s.cfg.Relays.Serves(source) {
+			if !s.cfg.Relays.Serves(source) {
 				return nil, problem(api.CodeServerUnknown, fmt.Sprintf(
 					"node %s could not find out whether the transaction was committed, because %s", s.cfg.Node, mapping.NoOutbox(source)))
 			}
@@ -63,7 +63,7 @@ func (s *Server) prepareEvents() operation[api.PrepareEvents, api.Prepared] {
 // checkFences records whether a source lacks a usable fence table, and logs when that begins. It is no reason to refuse prepared
 // events, because a caller that submits or cancels them needs no fence.
 func (s *Server) checkFences(ctx context.Context, source string) {
-	if s.cfg.LacksFences == nil || !s.cfg.LacksFences(ctx, source) {
+	if !s.cfg.Relays.LacksFences(ctx, source) {
 		s.fenceless.Delete(source)
 		return
 	}

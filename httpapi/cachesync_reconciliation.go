@@ -222,9 +222,6 @@ func reconciliationByID(v view, id string) (fsm.Reconciliation, bool) {
 
 // reconciliationsUnder returns the running reconciliations of this node.
 func (s *Server) reconciliationsUnder() map[uint64]ReconciliationProgress {
-	if s.cfg.Reconciliations == nil {
-		return nil
-	}
 	under := map[uint64]ReconciliationProgress{}
 	for _, p := range s.cfg.Reconciliations.Progress() {
 		under[p.Reconciliation] = p

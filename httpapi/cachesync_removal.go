@@ -126,7 +126,7 @@ func (s *Server) hasTriggers(name string, spec mapping.Spec) bool {
 		return true
 	}
 	isByTrigger := func(c api.Cache) bool { return c.Way == api.WayTrigger }
-	return s.cfg.Caches != nil && slices.ContainsFunc(s.cfg.Caches.Status(name), isByTrigger)
+	return slices.ContainsFunc(s.cfg.Caches.Status(name), isByTrigger)
 }
 
 // formerCleanups returns the cleanups of a cache's former keys. It leaves out keys that may be another program's, and targets that

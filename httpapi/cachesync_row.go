@@ -30,16 +30,11 @@ func (s *Server) rowsOf(ctx context.Context, events []api.RowEvent) (rows []fsm.
 			spans = append(spans[:i], byte(n))
 		}
 	}
-	if outbox, can := s.cfg.Outbox.(guardKeeper); can {
-		for name := range names.known {
-			outbox.KeepGuards(name)
-		}
+	for name := range names.known {
+		s.cfg.Outbox.KeepGuards(name)
 	}
 	return rows, spans, nil
 }
-
-// guardKeeper is an optional part of an [Outbox]. It learns that a caller gets tokens for the events of a mapping.
-type guardKeeper interface{ KeepGuards(mapping string) }
 
 // rowNames converts the rows of one request to canonical form. It looks up each mapping once.
 type rowNames struct {

@@ -20,12 +20,14 @@ type Caches interface {
 	Status(mapping string) []api.Cache
 	// Wait reports whether a cache became current as of a moment, before ctx ended.
 	Wait(ctx context.Context, mapping string, moment time.Time) bool
+	// Barrier waits until some caches have the changes that were committed before the call, or until ctx ends. served is
+	// false if the leader's tasks did not run all that time.
+	Barrier(ctx context.Context, caches []string) (result api.BarrierResult, served bool)
+	History(mapping string) []api.CacheSample
+	PublishesWatermarks() bool
 }
 
 func (s *Server) caches(ctx context.Context, name string) ([]api.Cache, error) {
-	if s.cfg.Caches == nil {
-		return nil, problem(api.CodeNotFound, "this server does not deliver to caches")
-	}
 	if err := s.fresh(ctx, api.Linearizable); err != nil {
 		return nil, err
 	}
@@ -79,17 +81,10 @@ func incidentShownTo(who caller, incident api.Incident) *api.Incident {
 	return &incident
 }
 
-// captures is implemented by [Relays] that also read binary logs.
-type captures interface {
-	Captures() []api.Capture
-}
-
 // addEvidence adds what the leader knows beyond its events: the state of each cache, and of each binary log.
 func (s *Server) addEvidence(stats *api.OutboxStats) {
-	if readers, ok := s.cfg.Relays.(captures); ok {
-		stats.Captures = readers.Captures()
-	}
-	if s.cfg.Caches == nil || !s.rep.Leader().Self {
+	stats.Captures = s.cfg.Relays.Captures()
+	if !s.rep.Leader().Self {
 		return
 	}
 	byName := map[string]*api.Cache{}
@@ -145,11 +140,6 @@ func (s *Server) waitCache(ctx context.Context, b *api.WaitCache) (*answer[api.C
 	return nil, err
 }
 
-// cacheHistorian is an optional part of Caches.
-type cacheHistorian interface {
-	History(mapping string) []api.CacheSample
-}
-
 func (s *Server) cacheHistory(ctx context.Context, _ *struct{}) (*answer[api.CacheHistory], error) {
 	name, p := exchangeOf(ctx).subject()
 	if p != nil {
@@ -158,9 +148,6 @@ func (s *Server) cacheHistory(ctx context.Context, _ *struct{}) (*answer[api.Cac
 	if _, err := s.caches(ctx, name); err != nil {
 		return nil, err
 	}
-	history := api.CacheHistory{Samples: []api.CacheSample{}}
-	if historian, able := s.cfg.Caches.(cacheHistorian); able {
-		history.Samples = append(history.Samples, historian.History(name)...)
-	}
+	history := api.CacheHistory{Samples: append([]api.CacheSample{}, s.cfg.Caches.History(name)...)}
 	return &answer[api.CacheHistory]{Index: s.revision(), Body: history}, nil
 }

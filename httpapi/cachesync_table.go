@@ -8,11 +8,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/access"
 )
 
-// tableDescriber is an optional part of Mappings.
-type tableDescriber interface {
-	Table(ctx context.Context, source, table string) (api.Table, error)
-}
-
 type tableQuery struct {
 	Name string `query:"name" required:"true" maxLength:"129" doc:"TABLE or DATABASE.TABLE; its case counts only if several tables differ in nothing else"`
 }
@@ -25,11 +20,7 @@ func (s *Server) describeTable(ctx context.Context, in *tableQuery) (*answer[api
 	if err := permit(ctx, access.Operate, source); err != nil {
 		return nil, err
 	}
-	tables, ok := s.cfg.Mappings.(tableDescriber)
-	if !ok {
-		return nil, problem(api.CodeNotFound, "this server has no sources")
-	}
-	table, err := tables.Table(ctx, source, in.Name)
+	table, err := s.cfg.Mappings.Table(ctx, source, in.Name)
 	if err != nil {
 		return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
 	}
@@ -37,11 +28,6 @@ func (s *Server) describeTable(ctx context.Context, in *tableQuery) (*answer[api
 }
 
 const tablesListedMax = 200
-
-// tableLister is an optional part of Mappings.
-type tableLister interface {
-	Tables(ctx context.Context, source string) ([]string, error)
-}
 
 type tablesQuery struct {
 	Prefix string `query:"prefix" maxLength:"256" doc:"Only names that begin so, in upper or lower case"`
@@ -56,11 +42,7 @@ func (s *Server) listTables(ctx context.Context, in *tablesQuery) (*answer[api.T
 		return nil, err
 	}
 
-	lister, ok := s.cfg.Mappings.(tableLister)
-	if !ok {
-		return nil, problem(api.CodeNotFound, "this server has no sources")
-	}
-	names, err := lister.Tables(ctx, source)
+	names, err := s.cfg.Mappings.Tables(ctx, source)
 	if err != nil {
 		return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
 	}

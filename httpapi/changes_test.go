@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // follower reads a stream of changes.
@@ -143,7 +144,7 @@ func TestChanges_AFollowerTellsThemAndANodeWithoutALeaderDoesNot(t *testing.T) {
 	e := newEdge(t)
 	server := httptest.NewServer(e.Handler())
 	t.Cleanup(server.Close)
-	e.rep.leader.Store(&Leader{ID: "n2", HTTPAddr: "127.0.0.1:9"}) // no node answers there
+	e.rep.leader.Store(&replica.Leader{ID: "n2", HTTPAddr: "127.0.0.1:9"}) // no node answers there
 	stream := e.follow(server.URL, "")
 	stream.begun()
 	e.rep.DoAs(everybody.Caller, fsm.OpenSession{ID: "s", TTLMs: 600_000})
@@ -165,7 +166,7 @@ func TestChanges_AFollowerTellsThemAndANodeWithoutALeaderDoesNot(t *testing.T) {
 		t.Fatal("the stream does not end")
 	}
 	alone := newEdge(t)
-	alone.rep.leader.Store(&Leader{})
+	alone.rep.leader.Store(&replica.Leader{})
 	if p := alone.do(get, "/v1/events", "").problem(t); p.Code != api.CodeNoLeader {
 		t.Errorf("%+v", p)
 	}

@@ -20,7 +20,7 @@ const clusterPath = "/v1/cluster"
 // belongs to no cluster yet answers 503, and clients try the next one.
 func (s *Server) cluster(ctx context.Context, in *Consistent) (*answer[api.Cluster], error) {
 	err := s.fresh(ctx, in.Consistency) // after an error the answer has no leader
-	out := &answer[api.Cluster]{Status: http.StatusOK, Body: s.rep.Status(ctx)}
+	out := &answer[api.Cluster]{Status: http.StatusOK, Body: s.cfg.Status(ctx)}
 	if err != nil && out.Body.ID == "" {
 		return nil, err
 	}
@@ -69,25 +69,14 @@ func (s *Server) transfer(ctx context.Context, _ *nothing) (*answer[nothing], er
 	return &answer[nothing]{Index: s.revision()}, nil
 }
 
-// steered is a Replica with further commands for operators. One without them is a single node of a single version.
-type steered interface {
-	TransferTo(ctx context.Context, id string) error
-	FinishUpgrade(ctx context.Context) error
-}
-
 func (s *Server) lead(ctx context.Context, _ *nothing) (*answer[nothing], error) {
 	id, p := exchangeOf(ctx).subject()
 	if p != nil {
 		return nil, p
 	}
-	cluster, able := s.rep.(steered)
-	switch {
-	case id == s.cfg.Node: // requests are forwarded, so this node leads
-	case !able:
-		return nil, problem(api.CodeNodeNotFound, "the cluster knows no node "+id)
-	default:
+	if id != s.cfg.Node { // requests are forwarded, so this node leads
 		s.recordNow(ctx, "cluster.lead")
-		if err := cluster.TransferTo(ctx, id); err != nil {
+		if err := s.rep.TransferTo(ctx, id); err != nil {
 			return nil, outcomeOf(err)
 		}
 	}
@@ -95,10 +84,8 @@ func (s *Server) lead(ctx context.Context, _ *nothing) (*answer[nothing], error)
 }
 
 func (s *Server) finishUpgrade(ctx context.Context, _ *nothing) (*answer[nothing], error) {
-	if cluster, able := s.rep.(steered); able {
-		if err := cluster.FinishUpgrade(ctx); err != nil {
-			return nil, outcomeOf(err)
-		}
+	if err := s.rep.FinishUpgrade(ctx); err != nil {
+		return nil, outcomeOf(err)
 	}
 	return &answer[nothing]{Index: s.revision()}, nil
 }
@@ -108,10 +95,8 @@ func (s *Server) sources(ctx context.Context, in *Consistent) (*answer[api.Sourc
 		return nil, err
 	}
 	index, servers := s.servers(ctx, nodeSources)
-	if s.cfg.Servers != nil {
-		s.examine(ctx, reach.Source, servers, s.cfg.Servers.Source)
-		s.addIncidents(ctx, reach.Source, servers)
-	}
+	s.examine(ctx, reach.Source, servers, s.cfg.Servers.Source)
+	s.addIncidents(ctx, reach.Source, servers)
 	if permit(ctx, access.Admin, "") != nil {
 		for i := range servers {
 			servers[i].Accounts = nil
@@ -126,10 +111,8 @@ func (s *Server) targets(ctx context.Context, in *Consistent) (*answer[api.Targe
 		return nil, err
 	}
 	index, servers := s.servers(ctx, nodeTargets)
-	if s.cfg.Servers != nil {
-		s.examine(ctx, reach.Target, servers, s.cfg.Servers.Target)
-		s.addIncidents(ctx, reach.Target, servers)
-	}
+	s.examine(ctx, reach.Target, servers, s.cfg.Servers.Target)
+	s.addIncidents(ctx, reach.Target, servers)
 	s.view(func(v view) {
 		for i := range servers {
 			markers, _ := v.Server(fsm.ServerTarget, servers[i].Name+"/markers") // as package failover stores them

@@ -25,8 +25,8 @@ const (
 	streamStallMax = 30 * time.Second
 )
 
-// Backups reads and replaces the whole replicated state. After an error of Backup nothing was read. After an
-// ErrNotApplied or a *RefusedError of Restore nothing has changed.
+// Backups reads and replaces the whole replicated state. After an error of Backup nothing was read. After a
+// replica.ErrNotApplied or a *replica.RefusedError of Restore nothing has changed.
 type Backups interface {
 	// Backup returns the state with everything that was acknowledged before the call. With stale, it is this node's own
 	// state, which needs no leader.
@@ -60,7 +60,7 @@ func (b backups) Backup(ctx context.Context, stale bool) (Backup, error) {
 	}
 	taken, err := take()
 	if err != nil {
-		return nil, translated(err)
+		return nil, err
 	}
 	return backup{taken}, nil
 }
@@ -79,7 +79,7 @@ func (b backups) Restore(ctx context.Context, stream io.Reader, o replica.Restor
 	if now := wallMs(); r.Of.WallMs != 0 && now > r.Of.WallMs {
 		out.AgeMs = now - r.Of.WallMs
 	}
-	return out, translated(err)
+	return out, err
 }
 
 // download registers a route whose answer is a stream of bytes.
@@ -156,13 +156,13 @@ func (s *Server) restore(ctx context.Context, in *Restoring) (*answer[api.Restor
 	}
 	out, err := s.cfg.Backups.Restore(ctx, body, replica.RestoreOptions{DryRun: in.DryRun, Foreign: in.Foreign, Unsaved: in.Unsaved, Tokens: in.WithTokens,
 		AuditEntry: act})
-	var refused *RefusedError
+	var refused *replica.RefusedError
 	switch {
 	case err == nil:
 		return &answer[api.Restored]{Status: http.StatusOK, Index: out.Index, Body: out}, nil
 	case body.tooLarge():
 		return nil, overLimit(api.CodeBodyTooLarge, "the backup is too large", api.BackupBytesMax)
-	case errors.As(err, &refused), errors.Is(err, ErrNotApplied), errors.Is(err, ErrNoLeader):
+	case errors.As(err, &refused), errors.Is(err, replica.ErrNotApplied):
 		return nil, outcomeOf(err)
 	}
 	s.log.ErrorContext(ctx, "restore may or may not have been applied", "err", err)

@@ -36,7 +36,7 @@ func (k *keeper) Write(w io.Writer) error {
 func (k *keeper) Restore(_ context.Context, stream io.Reader, o replica.RestoreOptions) (api.Restored, error) {
 	b, err := io.ReadAll(stream)
 	if err != nil {
-		return api.Restored{}, errors.Join(&RefusedError{Code: "backup_damaged", Detail: "cut"}, err)
+		return api.Restored{}, errors.Join(&replica.RefusedError{Code: "backup_damaged", Detail: "cut"}, err)
 	}
 	k.restored, k.how = string(b), o
 	return api.Restored{DryRun: o.DryRun, Index: 9}, k.err
@@ -58,7 +58,7 @@ func TestRestore_LargeStreamGoesThroughAFollowerToTheLeader(t *testing.T) {
 	leader := httptest.NewServer(lead.Handler())
 	defer leader.Close()
 	follower := newEdge(t)
-	follower.rep.leader.Store(&Leader{ID: "n1", HTTPAddr: leader.Listener.Addr().String()})
+	follower.rep.leader.Store(&replica.Leader{ID: "n1", HTTPAddr: leader.Listener.Addr().String()})
 	front := httptest.NewServer(follower.Handler())
 	defer front.Close()
 
@@ -111,8 +111,8 @@ func TestRestore_RefusalsHaveCodes(t *testing.T) {
 		code   api.Code
 	}{
 		"json":     {nil, nil, api.CodeMediaType},
-		"damaged":  {&RefusedError{Code: "backup_damaged"}, asBackup, api.CodeBackupDamaged},
-		"deposed":  {ErrNotApplied, asBackup, api.CodeNotApplied},
+		"damaged":  {&replica.RefusedError{Code: "backup_damaged"}, asBackup, api.CodeBackupDamaged},
+		"deposed":  {replica.ErrNotApplied, asBackup, api.CodeNotApplied},
 		"unheard":  {errors.New("?"), asBackup, api.CodeOutcomeUnknown},
 		"accepted": {nil, asBackup, ""},
 	} {
@@ -165,7 +165,7 @@ type drain struct{ *keeper }
 
 func (drain) Restore(_ context.Context, stream io.Reader, _ replica.RestoreOptions) (api.Restored, error) {
 	_, err := io.Copy(io.Discard, stream)
-	return api.Restored{}, errors.Join(&RefusedError{Code: "backup_damaged"}, err)
+	return api.Restored{}, errors.Join(&replica.RefusedError{Code: "backup_damaged"}, err)
 }
 
 // The backup is larger than the buffers of both connections, so the leader and the follower have to wait.
@@ -176,7 +176,7 @@ func TestBackup_DownloadOutlastsAReaderThatPauses(t *testing.T) {
 	leader := httptest.NewServer(newEdgeWith(t, k).Handler())
 	defer leader.Close()
 	follower := newEdge(t)
-	follower.rep.leader.Store(&Leader{ID: "n1", HTTPAddr: leader.Listener.Addr().String()})
+	follower.rep.leader.Store(&replica.Leader{ID: "n1", HTTPAddr: leader.Listener.Addr().String()})
 	front := httptest.NewServer(follower.Handler())
 	defer front.Close()
 

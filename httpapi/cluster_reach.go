@@ -10,17 +10,11 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/reach"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // whyWithin lets an explanation of the cluster arrive before the command line gives up its first attempt.
 const whyWithin = 1500 * time.Millisecond
-
-// surveyor is a Replica whose nodes can be asked what they reach.
-type surveyor interface {
-	Ports() map[string]string
-	PortWithin() time.Duration
-	Survey(ctx context.Context, q reach.Question) reach.Survey
-}
 
 func nodeSources(n fsm.Node) []fsm.NodeServer { return n.Sources }
 func nodeTargets(n fsm.Node) []fsm.NodeServer { return n.Targets }
@@ -34,13 +28,8 @@ func serversAsked(kind string, servers []api.Server) (asked []reach.Server) {
 
 // examine adds to each server how this node sees it, and which nodes reach it.
 func (s *Server) examine(ctx context.Context, kind string, servers []api.Server, look func(context.Context, string) (api.Server, bool)) {
-	cluster, able := s.rep.(surveyor)
-	if !able {
-		seen(ctx, servers, look)
-		return
-	}
 	asked, answer := serversAsked(kind, servers), make(chan reach.Survey, 1)
-	go func() { answer <- cluster.Survey(ctx, reach.Question{Servers: asked, Within: reach.ServerWithin}) }()
+	go func() { answer <- s.rep.Survey(ctx, reach.Question{Servers: asked, Within: reach.ServerWithin}) }()
 	seen(ctx, servers, look)
 	survey := <-answer
 	for i := range servers {
@@ -83,7 +72,7 @@ func (s *Server) serverWarnings(ctx context.Context, nodes []api.Node) (warnings
 			if len(lacking) == len(members) { // only a node that has left still has it
 				continue
 			}
-			others := s.otherServer(kind, server.Name)
+			others := s.cfg.Servers.OtherServer(kind, server.Name)
 			warnings = append(warnings, explain.ServerWarnings(kind+" "+server.Name, lacking, others)...)
 		}
 	}
@@ -93,39 +82,23 @@ func (s *Server) serverWarnings(ctx context.Context, nodes []api.Node) (warnings
 	return warnings
 }
 
-func (s *Server) otherServer(kind, name string) (nodes []string) {
-	if s.cfg.OtherServer == nil {
-		return nil
-	}
-	return s.cfg.OtherServer(kind, name)
-}
-
 // missesPortOf reports whether this node has just failed to reach the leader's HTTP port.
-func (s *Server) missesPortOf(ctx context.Context, leader Leader) bool {
-	cluster, able := s.rep.(surveyor)
-	if !able {
-		return false
-	}
-	survey := cluster.Survey(ctx, reach.Question{Ports: map[string]string{leader.ID: leader.HTTPAddr}, Within: cluster.PortWithin()})
+func (s *Server) missesPortOf(ctx context.Context, leader replica.Leader) bool {
+	survey := s.rep.Survey(ctx, reach.Question{Ports: map[string]string{leader.ID: leader.HTTPAddr}, Within: s.rep.PortWithin()})
 	_, missed := survey.Port(leader.ID)
 	return slices.Contains(missed, s.cfg.Node)
 }
 
 // whyReach says which nodes reach each other's HTTP ports, and the servers that the caller may read.
 func (s *Server) whyReach(ctx context.Context, leader string, caches []api.Cache) []api.Why {
-	cluster, able := s.rep.(surveyor)
-	if !able {
-		return nil
-	}
-
 	_, sources := s.servers(ctx, nodeSources)
 	_, targets := s.servers(ctx, nodeTargets)
 	q := reach.Question{
-		Ports:   cluster.Ports(),
+		Ports:   s.rep.Ports(),
 		Servers: append(serversAsked(reach.Source, sources), serversAsked(reach.Target, targets)...),
-		Within:  max(whyWithin, cluster.PortWithin()),
+		Within:  max(whyWithin, s.rep.PortWithin()),
 	}
-	survey := cluster.Survey(ctx, q)
+	survey := s.rep.Survey(ctx, q)
 
 	var all []explain.Reached
 	for _, node := range slices.Sorted(maps.Keys(survey)) { // the status already names a node that does not answer at all
@@ -137,7 +110,7 @@ func (s *Server) whyReach(ctx context.Context, leader string, caches []api.Cache
 	for i, server := range q.Servers {
 		by, not := survey.Server(server)
 		not = slices.DeleteFunc(not, func(id string) bool { return !slices.Contains(configured[i].Nodes, id) }) // a warning names those
-		warnedOf := len(by)+len(not) < len(survey) || len(s.otherServer(server.Kind, server.Name)) > 0
+		warnedOf := len(by)+len(not) < len(survey) || len(s.cfg.Servers.OtherServer(server.Kind, server.Name)) > 0
 		failing := explain.IncidentOf(caches, server.Kind, server.Name) != nil
 		if (warnedOf || failing) && len(not) == 0 {
 			continue

@@ -17,6 +17,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/reach"
+	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/solo"
 )
 
@@ -25,7 +27,7 @@ type fake struct {
 	*solo.Log
 	watching atomic.Int64 // open watches
 
-	leader   atomic.Pointer[Leader]
+	leader   atomic.Pointer[replica.Leader]
 	asked    atomic.Int64               // how often the edge has asked for the leader
 	failure  atomic.Pointer[error]      // returned by Propose, Read and Keepalive
 	forced   atomic.Pointer[fsm.Result] // returned instead of the state's result
@@ -37,18 +39,10 @@ type fake struct {
 	leadsFor atomic.Int64 // if positive, no leader is known after that many calls of Leader
 }
 
-type fakeWatch struct {
-	wake <-chan struct{}
-	stop func()
-}
-
-func (w fakeWatch) Wake() <-chan struct{} { return w.wake }
-func (w fakeWatch) Close()                { w.stop() }
-
 func newFake() *fake {
 	f := &fake{Log: solo.NewStill("n1")}
 	f.progress.Store(&[]ReconciliationProgress{})
-	f.leader.Store(&Leader{ID: "n1", HTTPAddr: "127.0.0.1:1", Self: true})
+	f.leader.Store(&replica.Leader{ID: "n1", HTTPAddr: "127.0.0.1:1", Self: true})
 	f.status = api.Cluster{ID: "c1", Node: "n1", Leader: "n1", LeaderURL: "http://127.0.0.1:1", Term: 1, AppliedIndex: 7, Digest: "d", FailureTolerance: 1,
 		Nodes: []api.Node{{ID: "n1", Status: "alive", Suffrage: "voter", PeerAddr: "127.0.0.1:2", HTTPAddr: "127.0.0.1:1"}}}
 	return f
@@ -74,7 +68,7 @@ func (f *fake) failing() error {
 		return *p
 	}
 	if !f.leader.Load().Self {
-		return ErrNotApplied
+		return replica.ErrNotApplied
 	}
 	return nil
 }
@@ -89,31 +83,31 @@ func (f *fake) fail(err error) {
 
 func (f *fake) Read(context.Context) error { return f.failing() }
 
-func (f *fake) Watch(table, key string) Watch {
+func (f *fake) Watch(table, key string) (<-chan struct{}, func()) {
 	f.watching.Add(1)
 	wake, stop := f.Log.Watch(table, key)
-	return fakeWatch{wake, func() { f.watching.Add(-1); stop() }}
+	return wake, func() { f.watching.Add(-1); stop() }
 }
 
-func (f *fake) Keepalive(_ context.Context, ids []string) ([]Lease, error) {
+func (f *fake) Keepalive(_ context.Context, ids []string) ([]replica.Lease, error) {
 	if err := f.failing(); err != nil {
 		return nil, err
 	}
-	var out []Lease
+	var out []replica.Lease
 	f.View(func(s *fsm.State) {
 		for _, id := range ids {
 			v, ok := s.Session(id)
-			out = append(out, Lease{ID: id, Gone: !ok, TTLMs: v.TTLMs, RemainingMs: v.TTLMs})
+			out = append(out, replica.Lease{ID: id, Gone: !ok, TTLMs: v.TTLMs, RemainingMs: v.TTLMs})
 		}
 	})
 	return out, nil
 }
 
 func (f *fake) LeaseRemaining(string) (uint64, bool) { return 9_000, true }
-func (f *fake) Leader() Leader {
+func (f *fake) Leader() replica.Leader {
 	f.asked.Add(1)
 	if f.leadsFor.Add(-1) == 0 {
-		return *f.leader.Swap(&Leader{})
+		return *f.leader.Swap(&replica.Leader{})
 	}
 	return *f.leader.Load()
 }
@@ -126,6 +120,23 @@ func (f *fake) Status(context.Context) api.Cluster {
 func (f *fake) AdmitNode(context.Context, string) error  { return f.removed }
 func (f *fake) RemoveNode(context.Context, string) error { return f.removed }
 func (f *fake) Transfer(context.Context) error           { return f.removed }
+func (f *fake) TransferTo(context.Context, string) error { return f.removed }
+func (f *fake) FinishUpgrade(context.Context) error      { return f.removed }
+
+func (*fake) Ports() map[string]string                            { return nil }
+func (*fake) PortWithin() time.Duration                           { return time.Second }
+func (*fake) Survey(context.Context, reach.Question) reach.Survey { return nil }
+func (*fake) OtherServer(string, string) []string                 { return nil }
+func (*fake) KeepGuards(string)                                   {}
+func (*fake) Captures() []api.Capture                             { return nil }
+func (*fake) LacksFences(context.Context, string) bool            { return false }
+
+func (*fake) Transactions(context.Context) api.Transactions { return api.Transactions{} }
+
+func (*fake) KillTransaction(context.Context, string, string) (api.KillVerdict, error) {
+	return api.KillVerdict{}, ErrTransactionNotFound
+}
+
 func (f *fake) Source(context.Context, string) (api.Server, bool) {
 	return api.Server{Reachable: true, Role: "primary", Flavour: "mariadb"}, true
 }
@@ -302,6 +313,8 @@ func (*fakeMappings) Tables(context.Context, string) ([]string, error) {
 // fakeCaches has a cache for each mapping. It is behind while events are pending.
 type fakeCaches struct{ *fake }
 
+func (fakeCaches) PublishesWatermarks() bool { return false }
+
 func (fakeCaches) History(string) []api.CacheSample {
 	return []api.CacheSample{{AgeMs: 4000, ChangesPerSecond: 12.5, DelayMs: new(uint64(800))}}
 }
@@ -345,7 +358,8 @@ func newEdge(t testing.TB) *edge { return newEdgeOver(t, newFake()) }
 func newEdgeOver(t testing.TB, f *fake) *edge {
 	t.Helper()
 	m := &fakeMappings{}
-	s, err := New(Config{Access: Access{Open: true, Hosts: []string{"example.com"}}, Node: "n1", Version: "test", Replica: f, Mappings: m, Servers: f, Outbox: f, Relays: f, Reconciliations: f, Caches: fakeCaches{f}, Log: slog.New(slog.DiscardHandler)})
+	s, err := New(Config{Access: Access{Open: true, Hosts: []string{"example.com"}}, Node: "n1", Version: "test", Replica: f, Status: f.Status,
+		Transactions: f, Mappings: m, Servers: f, Outbox: f, Relays: f, Reconciliations: f, Caches: fakeCaches{f}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

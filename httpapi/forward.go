@@ -128,9 +128,9 @@ func (f *forwarder) handle(c *gin.Context) {
 	case c.FullPath() == whyPath && c.Query("about") == whyCluster && !leader.Self && f.s.missesPortOf(c.Request.Context(), leader):
 		c.Next() // its answer says so
 	case !known && c.Request.Method == http.MethodGet:
-		unread(ErrNoLeader).write(c)
+		unread(replica.ErrNoLeader).write(c)
 	case !known:
-		outcomeOf(ErrNoLeader).write(c)
+		outcomeOf(replica.ErrNoLeader).write(c)
 	case leader.Self:
 		c.Next()
 	case c.GetHeader(api.HeaderForwarded) != "":
@@ -148,7 +148,7 @@ func isStale(r *http.Request) bool {
 
 // awaitLeader waits a short time until a leader is known, because an election takes less time than a retry of the
 // client.
-func (f *forwarder) awaitLeader(ctx context.Context) (Leader, bool) {
+func (f *forwarder) awaitLeader(ctx context.Context) (replica.Leader, bool) {
 	if l := f.s.rep.Leader(); l.ID != "" {
 		return l, true
 	}
@@ -162,9 +162,9 @@ func (f *forwarder) awaitLeader(ctx context.Context) (Leader, bool) {
 				return l, true
 			}
 		case <-f.s.draining:
-			return Leader{}, false
+			return replica.Leader{}, false
 		case <-ctx.Done():
-			return Leader{}, false
+			return replica.Leader{}, false
 		}
 	}
 }
@@ -183,15 +183,15 @@ func (f *forwarder) lookOut() <-chan struct{} {
 
 // watchForLeader returns within leaderWaitMax. Callers that still wait then start another one.
 func (f *forwarder) watchForLeader(known chan struct{}) {
-	changes := f.s.rep.Watch(replica.LeaderTopic, "")
-	defer changes.Close()
+	changes, stop := f.s.rep.Watch(replica.LeaderTopic, "")
+	defer stop()
 	ticker := time.NewTicker(leaderPoll) // for a leader that only another node has named
 	defer ticker.Stop()
 	limit := time.NewTimer(leaderWaitMax)
 	defer limit.Stop()
 	for looking := true; looking && f.s.rep.Leader().ID == ""; {
 		select {
-		case <-changes.Wake():
+		case <-changes:
 		case <-ticker.C:
 		case <-limit.C:
 			looking = false
@@ -205,7 +205,7 @@ func (f *forwarder) watchForLeader(known chan struct{}) {
 	close(known)
 }
 
-func (f *forwarder) send(c *gin.Context, leader Leader) {
+func (f *forwarder) send(c *gin.Context, leader replica.Leader) {
 	raw := rawBody(c)
 	h := &hop{leader: &url.URL{Scheme: "http", Host: leader.HTTPAddr}, begun: time.Now()}
 	ctx, cancel := context.WithCancel(context.WithValue(c.Request.Context(), hopKey{}, h))
@@ -287,7 +287,7 @@ func (f *forwarder) forwarding() bool {
 	return len(f.hops) > 0
 }
 
-func (f *forwarder) cutSucceeded(leader Leader, now time.Time) {
+func (f *forwarder) cutSucceeded(leader replica.Leader, now time.Time) {
 	linger := succeededLingerMax
 	if leader.ID == "" {
 		linger = leaderlessLingerMax

@@ -23,8 +23,8 @@ func pair(t *testing.T) (leader, follower *edge, url string) {
 	leader, follower = newEdge(t), newEdge(t)
 	follower.cfg.Node = "n2"
 	addr, _ := served(t, leader)
-	leader.rep.leader.Store(&Leader{ID: "n1", HTTPAddr: addr, Self: true})
-	follower.rep.leader.Store(&Leader{ID: "n1", HTTPAddr: addr})
+	leader.rep.leader.Store(&replica.Leader{ID: "n1", HTTPAddr: addr, Self: true})
+	follower.rep.leader.Store(&replica.Leader{ID: "n1", HTTPAddr: addr})
 	own, _ := served(t, follower)
 	return leader, follower, "http://" + own
 }
@@ -108,7 +108,7 @@ func TestForward_LeaderThatCannotBeDialledIsNotApplied(t *testing.T) {
 	addr := ln.Addr().String()
 	ln.Close()
 	e := newEdge(t)
-	e.rep.leader.Store(&Leader{ID: "n1", HTTPAddr: addr})
+	e.rep.leader.Store(&replica.Leader{ID: "n1", HTTPAddr: addr})
 	for method, path := range map[string]string{post: "/v1/sessions", get: "/v1/locks"} {
 		body := map[string]string{post: `{"ttl_ms":5000}`}[method]
 		if p := e.do(method, path, body).problem(t); p.Code != api.CodeNotApplied || p.RetryAfterMs == 0 {
@@ -139,7 +139,7 @@ func TestForward_LeaderThatFallsSilentIsUnknown(t *testing.T) {
 		}
 	}()
 	e := newEdge(t)
-	e.rep.leader.Store(&Leader{ID: "n1", HTTPAddr: ln.Addr().String()})
+	e.rep.leader.Store(&replica.Leader{ID: "n1", HTTPAddr: ln.Addr().String()})
 	if p := e.do(post, "/v1/sessions", `{"ttl_ms":5000}`).problem(t); p.Code != api.CodeOutcomeUnknown {
 		t.Errorf("%+v", p)
 	}
@@ -188,7 +188,7 @@ func TestForward_LeaderThatWasSucceededIsNotWaitedFor(t *testing.T) {
 	_, follower, url := pair(t)
 	successor := follower.rep.Leader()
 	arrived, silent := silentLeader(t)
-	follower.rep.leader.Store(&Leader{ID: "n3", HTTPAddr: silent})
+	follower.rep.leader.Store(&replica.Leader{ID: "n3", HTTPAddr: silent})
 	c := client(t)
 	written, read := make(chan reply, 1), make(chan reply, 1)
 	go func() { written <- send(t, c, post, url+"/v1/sessions", `{"ttl_ms":5000}`) }()
@@ -214,12 +214,12 @@ func TestForward_NodeWithoutALeaderEndsWhatItHasForwarded(t *testing.T) {
 	t.Parallel()
 	_, follower, url := pair(t)
 	arrived, silent := silentLeader(t)
-	follower.rep.leader.Store(&Leader{ID: "n3", HTTPAddr: silent})
+	follower.rep.leader.Store(&replica.Leader{ID: "n3", HTTPAddr: silent})
 	read := make(chan reply, 1)
 	go func() { read <- send(t, client(t), get, url+"/v1/locks?index=1", "") }()
 	<-arrived
 	late, began := harness.Lateness(t), time.Now()
-	follower.rep.leader.Store(&Leader{})
+	follower.rep.leader.Store(&replica.Leader{})
 	if p := (<-read).problem(t); p.Code != api.CodeNotApplied {
 		t.Errorf("%+v", p)
 	}
@@ -232,7 +232,7 @@ func TestForward_WaitsAMomentForALeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		e := newEdge(t)
-		self := e.rep.leader.Swap(&Leader{})
+		self := e.rep.leader.Swap(&replica.Leader{})
 		begun := time.Now()
 		if p := e.do(post, "/v1/sessions", `{"ttl_ms":5000}`).problem(t); p.Code != api.CodeNoLeader || p.RetryAfterMs == 0 {
 			t.Fatalf("%+v", p)
@@ -244,7 +244,7 @@ func TestForward_WaitsAMomentForALeader(t *testing.T) {
 		synctest.Wait()
 		e.rep.leader.Store(self)
 		into[api.Session](t, <-got)
-		e.rep.leader.Store(&Leader{})
+		e.rep.leader.Store(&replica.Leader{})
 		if r := e.do(get, "/v1/locks?consistency=stale", ""); r.status != 200 {
 			t.Fatalf("a stale read needs no leader: %d", r.status)
 		}
@@ -257,11 +257,11 @@ type announcing struct {
 	changed chan struct{}
 }
 
-func (a announcing) Watch(table, key string) Watch {
+func (a announcing) Watch(table, key string) (<-chan struct{}, func()) {
 	if table != replica.LeaderTopic {
 		return a.Replica.Watch(table, key)
 	}
-	return fakeWatch{a.changed, func() {}}
+	return a.changed, func() {}
 }
 
 func TestForward_GoesOnAsSoonAsALeaderIsKnown(t *testing.T) {
@@ -270,7 +270,7 @@ func TestForward_GoesOnAsSoonAsALeaderIsKnown(t *testing.T) {
 		e := newEdge(t)
 		rep := announcing{e.rep, make(chan struct{}, 1)}
 		e.Server.rep = rep
-		self := e.rep.leader.Swap(&Leader{})
+		self := e.rep.leader.Swap(&replica.Leader{})
 		got := later(e, post, "/v1/sessions", `{"ttl_ms":5000}`)
 		synctest.Wait()
 		begun := time.Now()
@@ -286,9 +286,9 @@ func TestForward_GoesOnAsSoonAsALeaderIsKnown(t *testing.T) {
 func TestForward_WithoutALeaderReadsAreToldHowToGoOn(t *testing.T) {
 	t.Parallel()
 	e := newEdge(t)
-	for what, leader := range map[string]Leader{"there is no leader": {}, "this node leads no majority": {ID: "n1", Self: true}} {
+	for what, leader := range map[string]replica.Leader{"there is no leader": {}, "this node leads no majority": {ID: "n1", Self: true}} {
 		e.rep.leader.Store(&leader)
-		e.rep.fail(ErrNoLeader)
+		e.rep.fail(replica.ErrNoLeader)
 		if c := into[api.Cluster](t, e.do(get, "/v1/cluster", "")); c.Node != "n1" || len(c.Nodes) == 0 {
 			t.Errorf("%s: %+v", what, c)
 		}
@@ -306,7 +306,7 @@ func TestForward_WaitersShareOneLook(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		e := newEdge(t)
-		self := e.rep.leader.Swap(&Leader{})
+		self := e.rep.leader.Swap(&replica.Leader{})
 		const waiters = 100
 		answers := make([]<-chan reply, waiters)
 		for i := range answers {
@@ -360,7 +360,7 @@ func TestForward_AnswerCutShortCutsTheConnection(t *testing.T) {
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{\"id\":")
 	}()
 	e := newEdge(t)
-	e.rep.leader.Store(&Leader{ID: "n1", HTTPAddr: ln.Addr().String()})
+	e.rep.leader.Store(&replica.Leader{ID: "n1", HTTPAddr: ln.Addr().String()})
 	own, _ := served(t, e)
 	resp, err := client(t).Post("http://"+own+"/v1/sessions", api.ContentJSON, strings.NewReader(`{"ttl_ms":5000}`))
 	if err == nil {
@@ -374,16 +374,13 @@ func TestForward_AnswerCutShortCutsTheConnection(t *testing.T) {
 	<-done
 }
 
-// TestOver_OutcomesKeepTheirMeaning checks the code that the edge returns for each error of a replica.
-func TestOver_OutcomesKeepTheirMeaning(t *testing.T) {
+// TestProblem_OutcomesOfAReplicaKeepTheirMeaning checks the code that the edge returns for each error of a replica.
+func TestProblem_OutcomesOfAReplicaKeepTheirMeaning(t *testing.T) {
 	t.Parallel()
 	for err, want := range replicaErrors() {
-		if got := outcomeOf(translated(err)).Code; got != want {
+		if got := outcomeOf(err).Code; got != want {
 			t.Errorf("%v: %s, want %s", err, got, want)
 		}
-	}
-	if translated(nil) != nil {
-		t.Error("nil became an error")
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // shown is a connection on which a node shows an authorization.
@@ -36,7 +37,7 @@ func followerOf(t *testing.T, leader *edge, authorization string) (*edge, *atomi
 	}
 	leader.cfg.Access.Administrator = func(token.Token) bool { return true }
 	addr, _ := served(t, leader)
-	follower.rep.leader.Store(&Leader{ID: "n1", HTTPAddr: addr})
+	follower.rep.leader.Store(&replica.Leader{ID: "n1", HTTPAddr: addr})
 	t.Cleanup(follower.trunks.allow(t.Context()))
 	t.Cleanup(follower.forward.close)
 	return follower, dials
@@ -109,7 +110,7 @@ func TestForward_SlowLeaderGetsOneHandshakeAtATime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		e := newEdge(t)
-		e.rep.leader.Store(&Leader{ID: "n2", HTTPAddr: "127.0.0.1:1"})
+		e.rep.leader.Store(&replica.Leader{ID: "n2", HTTPAddr: "127.0.0.1:1"})
 		var dials atomic.Int64
 		e.cfg.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
 			dials.Add(1)

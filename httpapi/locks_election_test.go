@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // eventReader reads a stream of server-sent events.
@@ -98,7 +99,7 @@ func TestObserve_EndsWhenTheNodeLeadsNoMore(t *testing.T) {
 	ours, stale := observeElection(t, srv.URL, "name=primary"), observeElection(t, srv.URL, "name=primary&consistency=stale")
 	ours.next(t)
 	stale.next(t)
-	e.rep.leader.Store(&Leader{ID: "n2", HTTPAddr: "127.0.0.1:9"})
+	e.rep.leader.Store(&replica.Leader{ID: "n2", HTTPAddr: "127.0.0.1:9"})
 	if got, _, ok := ours.next(t); ok {
 		t.Fatalf("%+v", got)
 	}

@@ -103,8 +103,8 @@ func endingTogether(now time.Time, patience time.Duration) time.Duration {
 
 // park returns how a wait ended. It returns the ticket if the patience, the leadership or this node ends first.
 func (s *Server) park(ctx context.Context, id uint64, patience time.Duration) (*answer[api.Acquired], error) {
-	w := s.rep.Watch("tickets", strconv.FormatUint(id, 10))
-	defer w.Close()
+	changed, stop := s.rep.Watch("tickets", strconv.FormatUint(id, 10))
+	defer stop()
 	s.parked.add(id)
 	defer s.parked.remove(id)
 	timer := time.NewTimer(patience)
@@ -127,7 +127,7 @@ func (s *Server) park(ctx context.Context, id uint64, patience time.Duration) (*
 			return s.ended(ctx, t, index, grants)
 		}
 		select {
-		case <-w.Wake():
+		case <-changed:
 			continue
 		case <-lost:
 		case <-timer.C:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // contended returns an edge on which the first session holds the lock "l" with this token.
@@ -166,7 +167,7 @@ func TestWait_GrantThatCannotBeLoggedIsNotTold(t *testing.T) {
 		e, holder, waiter, token := contended(t)
 		got := later(e, post, "/v1/locks/acquire", e.acquireBody(waiter, "l", 30_000))
 		synctest.Wait()
-		e.rep.fail(ErrNotApplied)
+		e.rep.fail(replica.ErrNotApplied)
 		e.rep.Do(fsm.ReleaseLock{Session: holder, Locks: []fsm.HeldLock{{Name: "l", Token: token}}})
 		r := <-got
 		if a := into[api.Acquired](t, r); r.status != 202 || a.Ticket == 0 || len(a.Grants) != 0 {
@@ -182,7 +183,7 @@ func TestWait_LostLeadershipAnswersTheTicket(t *testing.T) {
 		got := later(e, post, "/v1/locks/acquire", e.acquireBody(waiter, "l", 30_000))
 		synctest.Wait()
 		begun := time.Now()
-		e.rep.leader.Store(&Leader{ID: "n2", HTTPAddr: "127.0.0.1:9"})
+		e.rep.leader.Store(&replica.Leader{ID: "n2", HTTPAddr: "127.0.0.1:9"})
 		r := <-got
 		if r.status != 202 || time.Since(begun) > 2*leadRecheck {
 			t.Fatalf("%d after %s", r.status, time.Since(begun))
@@ -239,7 +240,7 @@ func TestWait_OnlyWhatIsSaidAtOnceIsProven(t *testing.T) {
 		e, holder, waiter, token := contended(t)
 		ticket := into[api.Acquired](t, e.do(post, "/v1/elections/campaign", fmt.Sprintf(`{"session":%q,"name":"l","wait_ms":600000}`, waiter))).Ticket
 		again := fmt.Sprintf(`{"ticket":%d,"wait_ms":100}`, ticket)
-		e.rep.fail(ErrNotApplied)
+		e.rep.fail(replica.ErrNotApplied)
 		if r := e.do(post, "/v1/locks/acquire", again); r.status != 202 {
 			t.Fatalf("waiting: %d %s", r.status, r.body)
 		}
@@ -248,7 +249,7 @@ func TestWait_OnlyWhatIsSaidAtOnceIsProven(t *testing.T) {
 		}
 		e.rep.fail(nil)
 		e.release(holder, token)
-		e.rep.fail(ErrNotApplied)
+		e.rep.fail(replica.ErrNotApplied)
 		if p := e.do(post, "/v1/locks/acquire", again).problem(t); p.Code != api.CodeNotApplied {
 			t.Fatalf("granted: %+v", p)
 		}
@@ -265,7 +266,7 @@ func TestWait_PlaceInTheQueueIsToldOnlyByAProvenLeader(t *testing.T) {
 		if got := into[api.Acquired](t, e.do(post, "/v1/locks/acquire", again)); got.Position != 1 || got.Holder != holder {
 			t.Errorf("from the leader: %+v", got)
 		}
-		e.rep.fail(ErrNotApplied)
+		e.rep.fail(replica.ErrNotApplied)
 		r := e.do(post, "/v1/locks/acquire", again)
 		if got := into[api.Acquired](t, r); r.status != 202 || got.Ticket != ticket || got.Position != 0 || got.Holder != "" {
 			t.Errorf("from a former leader: %d %+v", r.status, got)

@@ -163,7 +163,7 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descConns, float64(idle), "idle")
 	gauge(descConnsMax, float64(c.s.conns.limit))
 	gauge(descSize, float64(size))
-	for _, b := range c.s.breakers() {
+	for _, b := range c.s.cfg.Outbox.Breakers() {
 		gauge(descBreaker, openness(b.State), b.Name)
 	}
 }
@@ -306,9 +306,6 @@ func foundBy(p fsm.Reconciliation) map[string]uint64 {
 
 // collectAgreement exports the counts in the leader's memory. Other nodes have none.
 func (c stateCollector) collectAgreement(out chan<- prometheus.Metric) {
-	if c.s.cfg.Reconciliations == nil {
-		return
-	}
 	for _, p := range c.s.cfg.Reconciliations.Progress() {
 		throttled := 0.0
 		if p.Throttled != "" {

@@ -11,7 +11,6 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/overload"
-	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 var (
@@ -19,10 +18,6 @@ var (
 	descHasLeader = prometheus.NewDesc("quiesce_has_leader", "1 while this node knows a leader.", nil, nil)
 	descReady     = prometheus.NewDesc("quiesce_ready", "1 while /readyz answers 200.", nil, nil)
 	descTolerance = prometheus.NewDesc("quiesce_failure_tolerance", "Voters that can still fail without stopping the cluster. Only on the leader.", nil, nil)
-	descCommits   = prometheus.NewDesc("quiesce_raft_commit_seconds", "Time from sending a log entry until it is committed and applied, while this node leads.", nil, nil)
-	descAppends   = prometheus.NewDesc("quiesce_raft_fsync_seconds", "Time to append entries to this node's log and sync it.", nil, nil)
-	descDisk      = prometheus.NewDesc("quiesce_disk_size_bytes", "Size of the file system of this node's data folder.", nil, nil)
-	descDiskFree  = prometheus.NewDesc("quiesce_disk_free_bytes", "What this node can still write to its data folder.", nil, nil)
 	descOverload  = prometheus.NewDesc("quiesce_overloaded", "1 while handshakes or requests wait for more than a second for processor time, and for 10 s afterwards.", nil, nil)
 	descShed      = prometheus.NewDesc("quiesce_shed_total", "Handshakes and requests that were dropped because they had waited too long, or their client had gone.", []string{"work"}, nil)
 	descUsed      = prometheus.NewDesc("quiesce_limit_used_ratio", "Used part of a limit of the state. One access token may use half.", []string{"limit"}, nil)
@@ -34,17 +29,11 @@ var rowLimits = map[string]int{
 	"mappings": fsm.MappingsMax, "events": fsm.PendingMax, "prepared": fsm.PreparedMax, "dead": fsm.DeadMax,
 }
 
-// timedReplica is a Replica with a real log.
-type timedReplica interface {
-	Timings() (commits, appends *replica.Timings)
-	Disk() (size, free uint64)
-}
-
 // healthCollector exports whether the node and its cluster can work.
 type healthCollector struct{ s *Server }
 
 func (c healthCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descBuild, descHasLeader, descReady, descTolerance, descCommits, descAppends, descUsed, descDisk, descDiskFree, descOverload, descShed} {
+	for _, d := range []*prometheus.Desc{descBuild, descHasLeader, descReady, descTolerance, descUsed, descOverload, descShed} {
 		out <- d
 	}
 }
@@ -67,22 +56,10 @@ func (c healthCollector) Collect(out chan<- prometheus.Metric) {
 	}
 
 	if leader.Self { // Status asks the other nodes, and limits its own time
-		gauge(descTolerance, float64(c.s.rep.Status(context.Background()).FailureTolerance))
+		gauge(descTolerance, float64(c.s.cfg.Status(context.Background()).FailureTolerance))
 	}
 	for limit, part := range c.used() {
 		gauge(descUsed, part, limit)
-	}
-
-	if timed, ok := c.s.rep.(timedReplica); ok {
-		if size, free := timed.Disk(); size > 0 {
-			gauge(descDisk, float64(size))
-			gauge(descDiskFree, float64(free))
-		}
-		commits, appends := timed.Timings()
-		for d, timings := range map[*prometheus.Desc]*replica.Timings{descCommits: commits, descAppends: appends} {
-			count, sum, upTo := timings.Seconds()
-			out <- prometheus.MustNewConstHistogram(d, count, sum, upTo)
-		}
 	}
 }
 

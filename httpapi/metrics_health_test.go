@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 func TestMetrics_TellWhetherTheClusterCanWork(t *testing.T) {
@@ -19,7 +20,7 @@ func TestMetrics_TellWhetherTheClusterCanWork(t *testing.T) {
 			t.Errorf("no %s", want)
 		}
 	}
-	e.rep.leader.Store(&Leader{})
+	e.rep.leader.Store(&replica.Leader{})
 	text = string(e.do(get, "/metrics", "").body)
 	if !strings.Contains(text, "\nquiesce_has_leader 0\n") || strings.Contains(text, "quiesce_failure_tolerance") {
 		t.Errorf("without a leader:\n%s", text)

@@ -105,8 +105,8 @@ func (s *Server) headers(c *gin.Context) {
 	c.Next()
 }
 
-// baseURL returns the URL of a node's HTTP port.
-func baseURL(tls bool, addr string) string {
+// BaseURL returns the URL of a node's HTTP port.
+func BaseURL(tls bool, addr string) string {
 	if tls {
 		return "https://" + addr
 	}
@@ -124,7 +124,7 @@ type leaderAt struct {
 func (u *leaderURL) of(addr string, tls bool) []string {
 	at := u.last.Load()
 	if at == nil || at.addr != addr {
-		at = &leaderAt{addr, []string{baseURL(tls, addr)}}
+		at = &leaderAt{addr, []string{BaseURL(tls, addr)}}
 		u.last.Store(at)
 	}
 	return at.value

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // Generic registration of routes: endpoint for operations that are one command, plain and keyed for other routes with a
@@ -244,7 +245,7 @@ func (s *Server) again(ctx context.Context) error {
 		return p
 	}
 	if who.Caller == x.who().Caller { // this node is behind, or no longer leads
-		return outcomeOf(ErrNotApplied)
+		return outcomeOf(replica.ErrNotApplied)
 	}
 	x.gin.Writer.(*answerWriter).caller = who
 	return nil

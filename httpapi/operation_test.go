@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 func TestIdempotency_OneHundredParallelRequestsOpenOneSession(t *testing.T) {
@@ -290,7 +291,7 @@ func TestBatch_IsOneEntryWithAResultOfItsOwnForEach(t *testing.T) {
 	if p := other.Results[0].Problem; p == nil || p.Code != api.CodeKeyReused {
 		t.Errorf("another batch under the same key: %+v", other)
 	}
-	e.rep.fail(ErrNotApplied)
+	e.rep.fail(replica.ErrNotApplied)
 	if p := e.do(post, "/v1/batch", `{"ops":[{"op":"sessions.open","body":{"ttl_ms":1000}}]}`).problem(t); p.Code != api.CodeNotApplied {
 		t.Errorf("%+v", p)
 	}

@@ -146,8 +146,8 @@ func (r *reading) changed(v view) (keys []string, all bool) {
 
 // watches has one watch for each source.
 type watches struct {
-	open []Watch
-	wake [tablesMax]<-chan struct{}
+	stops []func()
+	wake  [tablesMax]<-chan struct{}
 }
 
 // tablesMax is the largest number of tables that one request watches.
@@ -157,15 +157,15 @@ const tablesMax = 4
 func (s *Server) watch(from []source) watches {
 	var w watches
 	for i, src := range from {
-		one := s.rep.Watch(src.table, src.key)
-		w.open, w.wake[i] = append(w.open, one), one.Wake()
+		wake, stop := s.rep.Watch(src.table, src.key)
+		w.wake[i], w.stops = wake, append(w.stops, stop)
 	}
 	return w
 }
 
 func (w watches) close() {
-	for _, one := range w.open {
-		one.Close()
+	for _, stop := range w.stops {
+		stop()
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // parks fails the test unless the request still waits.
@@ -199,7 +200,7 @@ func TestPoll_EndsWhenItsNodeNoLongerLeads(t *testing.T) {
 		go func() { current <- e.do(get, path, "") }()
 		go func() { stale <- e.do(get, path+"&consistency=stale", "") }()
 		parks(t, "the poll", current)
-		e.rep.leader.Store(&Leader{})
+		e.rep.leader.Store(&replica.Leader{})
 		time.Sleep(leadRecheck)
 		wakes(t, "the poll", current)
 		parks(t, "the stale poll", stale)

@@ -4,73 +4,40 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/replica"
 )
 
-// Errors of Replica. After any other error of Propose, Keepalive and the membership calls, the outcome is unknown.
-var (
-	ErrNotApplied = errors.New("not applied")
-	ErrNoLeader   = errors.New("no leader") // nothing was applied either
-)
-
-// Replica has the methods of the replicated state that this package uses. They may be called concurrently.
+// Replica has the methods of [replica.Replica] that this package uses, with its errors. They may be called concurrently.
 type Replica interface {
-	// Propose commits the ops in one log entry and returns their results in order. A refusal is a result.
-	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
+	leader.Log
 	// Read returns when View shows everything that was acknowledged before the call. It fails on a node that does not
 	// lead.
 	Read(ctx context.Context) error
-	// View runs f over the state. f must be short, must not block, and must not keep the state.
-	View(f func(s *fsm.State))
-	// Watch returns a watch for changes of a table or, if key is not "", of one row.
-	Watch(table, key string) Watch
-	// Now returns the cluster time in milliseconds.
-	Now() uint64
-	Keepalive(ctx context.Context, ids []string) ([]Lease, error)
+	Keepalive(ctx context.Context, ids []string) ([]replica.Lease, error)
 	LeaseRemaining(session string) (ms uint64, ok bool)
-	Leader() Leader
-	Status(ctx context.Context) api.Cluster
-	ClusterID() string
-	// AdmitNode, RemoveNode and Transfer refuse a request with a *RefusedError.
+	Leader() replica.Leader
+
+	// These refuse a request with a *replica.RefusedError.
 	AdmitNode(ctx context.Context, id string) error
 	RemoveNode(ctx context.Context, id string) error
 	Transfer(ctx context.Context) error
+	TransferTo(ctx context.Context, id string) error
+	FinishUpgrade(ctx context.Context) error
+
+	// These ask the nodes what they reach.
+	Ports() map[string]string
+	PortWithin() time.Duration
+	Survey(ctx context.Context, q reach.Question) reach.Survey
 }
 
-// Watch is an open watch.
-type Watch interface {
-	Wake() <-chan struct{}
-	Close()
-}
-
-// Lease is the result of a keepalive for one session.
-type Lease struct {
-	ID          string
-	Gone        bool
-	TTLMs       uint64
-	RemainingMs uint64
-}
-
-// Leader is the present leader as far as this node knows, or the zero value.
-type Leader struct {
-	ID       string
-	HTTPAddr string
-	Self     bool
-}
-
-// RefusedError is a refused change of the membership. Code is a code of package api; any other counts as unsafe.
-type RefusedError struct{ Code, Detail string }
-
-func (e *RefusedError) Error() string { return e.Code + ": " + e.Detail }
-
-// Mappings checks mappings and applies them. Its methods return *InvalidError, ErrTableChanged, ErrSourceUnreachable or
-// ErrTargetUnreachable.
+// Mappings checks mappings and applies them. Its methods return *InvalidError, ErrTableChanged, ErrSourceUnreachable,
+// ErrTargetUnreachable or ErrNoSources.
 type Mappings interface {
 	// Check parses a specification and checks it, also against its table. It returns the table's columns.
 	Check(ctx context.Context, name string, spec []byte) (Checked, error)
@@ -85,6 +52,15 @@ type Mappings interface {
 	// Reconciliation refuses options that do not fit the mapping. It returns the bounds of the range in canonical form,
 	// or "" for none.
 	Reconciliation(ctx context.Context, m fsm.Mapping, asked ReconciliationAsked) (from, to string, err error)
+
+	Table(ctx context.Context, source, table string) (api.Table, error)
+	Tables(ctx context.Context, source string) ([]string, error)
+
+	// PlanCache and SurveyCache call permit for each source or target before they use it, and return the error of that call.
+	PlanCache(ctx context.Context, name string, request api.CacheRequest, permit func(server string) error) (api.CachePlan, error)
+	SurveyCache(ctx context.Context, name string, request api.SurveyRequest, permit func(server string) error) (api.Survey, error)
+	// CacheCommand returns the command for a plan without obstacles.
+	CacheCommand(ctx context.Context, plan api.CachePlan) (fsm.PutCache, error)
 }
 
 // ReconciliationAsked has the options of a reconciliation that depend on the mapping.
@@ -102,8 +78,6 @@ type Checked struct {
 	Spec                  []byte // normalized, so that another spelling of the same specification changes nothing
 	Source, Target, Table string
 	Columns               []byte
-	Extended, Broad       bool // see fsm.PutMapping
-	Qualified, Zoned      bool // likewise
 
 	Sources    []string // see fsm.Mapping
 	Succession *fsm.Succession
@@ -135,6 +109,7 @@ var ErrTransactionNotFound = errors.New("transaction not found")
 var (
 	ErrSourceUnreachable = errors.New("source unreachable")
 	ErrTableChanged      = errors.New("the mapping does not fit its table")
+	ErrNoSources         = errors.New("this server has no sources")
 	ErrTargetUnreachable = errors.New("target unreachable")
 )
 
@@ -143,6 +118,8 @@ var (
 type Servers interface {
 	Source(ctx context.Context, name string) (api.Server, bool)
 	Target(ctx context.Context, name string) (api.Server, bool)
+	// OtherServer returns the nodes that mean another source or target by a name than the rest.
+	OtherServer(kind, name string) (nodes []string)
 }
 
 // Outbox has information about deliveries that is only in the leader's memory.
@@ -155,6 +132,8 @@ type Outbox interface {
 	Sent(row fsm.RowRef) bool
 	// Timeline returns the remembered deliveries of a row, oldest first.
 	Timeline(row fsm.RowRef) api.KeyTimeline
+	// KeepGuards is told that a caller gets tokens for the events of a mapping.
+	KeepGuards(mapping string)
 }
 
 // Delivery has the numbers of one mapping's deliveries by this leader.
@@ -163,13 +142,15 @@ type Delivery struct {
 	Blocked                       string // a reason of package api; empty: nothing blocks its events
 }
 
-// Reconciliations has information about running reconciliations that is only in memory. Its methods must not read the
-// state, because their caller is reading it.
+// Reconciliations has information about running reconciliations that is only in memory. Progress and Agreement must not
+// read the state, because their caller is reading it.
 type Reconciliations interface {
 	// Progress returns the progress of this node's reconciliations. It is empty on a node that does not lead.
 	Progress() []ReconciliationProgress
 	// Agreement returns how many keys were right some time after their events, since this node began to lead.
 	Agreement() []Agreement
+	// Orphans lists the keys without a row in Redis, from a cursor on.
+	Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.KeyCursor) ([]api.Orphan, fsm.KeyCursor, error)
 }
 
 // ReconciliationProgress is the progress of one running reconciliation.
@@ -192,107 +173,14 @@ type Agreement struct {
 	Looked, Agreed uint64
 }
 
-// Relays has the leader's relays of outbox tables.
+// Relays has the leader's readers of outbox tables and of binary logs.
 type Relays interface {
 	Relays() []api.Relay
+	Captures() []api.Capture
+	// LacksFences reports whether a source has no usable fence table.
+	LacksFences(ctx context.Context, source string) bool
 	// Serves reports whether a source has a relay. Without one, nobody checks its fences.
 	Serves(source string) bool
 	// Nudge makes the relay of a source read its table now. It returns false if there is no relay.
 	Nudge(source string) bool
-}
-
-// Over returns a Replica for a replica.Replica. It converts errors and answers.
-func Over(r *replica.Replica, tls bool) Replica { return over{r, tls} }
-
-type over struct {
-	*replica.Replica
-	tls bool // the nodes' HTTP ports use TLS
-}
-
-func (o over) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error) {
-	results, err := o.Replica.Propose(ctx, ops...)
-	return results, translated(err)
-}
-
-func (o over) AdmitNode(ctx context.Context, id string) error {
-	return translated(o.Replica.AdmitNode(ctx, id))
-}
-
-func (o over) RemoveNode(ctx context.Context, id string) error {
-	return translated(o.Replica.RemoveNode(ctx, id))
-}
-
-func (o over) Transfer(ctx context.Context) error { return translated(o.Replica.Transfer(ctx)) }
-
-func (o over) TransferTo(ctx context.Context, id string) error {
-	return translated(o.Replica.TransferTo(ctx, id))
-}
-
-func (o over) FinishUpgrade(ctx context.Context) error {
-	return translated(o.Replica.FinishUpgrade(ctx))
-}
-
-func (o over) Read(ctx context.Context) error { return translated(o.Replica.Read(ctx)) }
-
-func (o over) Keepalive(ctx context.Context, ids []string) ([]Lease, error) {
-	leases, err := o.Replica.Keepalive(ctx, ids)
-	if err != nil {
-		return nil, translated(err)
-	}
-	out := make([]Lease, len(leases))
-	for i, l := range leases {
-		out[i] = Lease(l)
-	}
-	return out, nil
-}
-
-func (o over) Leader() Leader { return Leader(o.Replica.Leader()) }
-
-func (o over) Status(ctx context.Context) api.Cluster {
-	st := o.Replica.Status(ctx)
-	out := api.Cluster{ID: st.ClusterID, Node: st.NodeID, Leader: st.Leader.ID, Term: st.Term, Index: st.Revision, AppliedIndex: st.Applied,
-		Digest: st.Digest, FailureTolerance: st.FailureTolerance, Nodes: make([]api.Node, 0, len(st.Nodes))}
-	if st.Leader.HTTPAddr != "" {
-		out.LeaderURL = baseURL(o.tls, st.Leader.HTTPAddr)
-	}
-	out.Notices = st.Notices
-	out.Forming = st.Forming
-	out.Warnings, out.LeaderlessMs = st.Warnings, uint64(st.Leaderless.Milliseconds())
-	for _, n := range st.Asking {
-		out.Asking = append(out.Asking, api.AskingNode{ID: n.ID, PeerAddr: n.Addr})
-	}
-	for _, n := range st.Nodes {
-		out.Nodes = append(out.Nodes, api.Node{ID: n.ID, Status: n.Status, Suffrage: n.Suffrage, PeerAddr: n.PeerAddr, HTTPAddr: n.HTTPAddr,
-			AppliedIndex: n.Applied, Digest: n.Digest, Version: n.Version, ClusterKeys: n.Keys, DiskBytes: n.Disk, DiskFreeBytes: n.DiskFree,
-			Backups: (*api.NodeBackups)(n.Backups)})
-	}
-	out.WayBack = api.WayBackClosed
-	if st.Level < fsm.Level {
-		out.WayBack, out.OlderNodes, out.AwaitingUpgrade = api.WayBackOpen, st.OlderNodes, explain.AwaitingUpgrade(st.Level)
-	}
-	return out
-}
-
-type watch struct{ *replica.Watch }
-
-func (w watch) Wake() <-chan struct{} { return w.C }
-
-func (o over) Watch(table, key string) Watch { return watch{o.Replica.Watch(table, key)} }
-
-// translated wraps an error of package replica in the matching error of this package.
-func translated(err error) error {
-	var refused *replica.RefusedError
-	switch {
-	case err == nil:
-		return nil
-	case errors.As(err, &refused) && refused.Code == replica.CodeNotLeader:
-		return fmt.Errorf("%w: %w", ErrNotApplied, err)
-	case errors.As(err, &refused):
-		return &RefusedError{Code: refused.Code, Detail: refused.Detail}
-	case errors.Is(err, replica.ErrNoLeader):
-		return fmt.Errorf("%w: %w", ErrNoLeader, err)
-	case errors.Is(err, replica.ErrNotApplied):
-		return fmt.Errorf("%w: %w", ErrNotApplied, err)
-	}
-	return err
 }

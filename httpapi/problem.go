@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/internal/text"
 )
 
@@ -88,7 +89,7 @@ func (p *refusal) writeTo(w http.ResponseWriter) {
 // refusedBy returns the problem for a refusal of the state.
 func refusedBy(r fsm.Result) *refusal {
 	if r.Code == fsm.CodeRightsChanged { // by an earlier operation in the same batch
-		return outcomeOf(ErrNotApplied)
+		return outcomeOf(replica.ErrNotApplied)
 	}
 	p := problem(api.Code(r.Code), r.Detail)
 	p.Index = r.Index
@@ -121,16 +122,17 @@ func thingOf(code fsm.Code) string {
 
 // outcomeOf returns the refusal of a mutating request after an error of a Replica.
 func outcomeOf(err error) *refusal {
-	var refused *RefusedError
+	var refused *replica.RefusedError
+	isRefused := errors.As(err, &refused)
 	switch {
-	case errors.As(err, &refused):
+	case isRefused && refused.Code != replica.CodeNotLeader:
 		if _, known := api.Meanings[api.Code(refused.Code)]; known {
 			return problem(api.Code(refused.Code), refused.Detail)
 		}
 		return problem(api.CodeUnsafe, refused.Detail)
-	case errors.Is(err, ErrNoLeader):
+	case errors.Is(err, replica.ErrNoLeader):
 		return problem(api.CodeNoLeader, "nothing was applied: the cluster has no leader at the moment; send the request again")
-	case errors.Is(err, ErrNotApplied):
+	case isRefused, errors.Is(err, replica.ErrNotApplied):
 		return problem(api.CodeNotApplied, "nothing was applied: send the request again")
 	}
 	return problem(api.CodeOutcomeUnknown, "no majority confirmed the request in time: send it again with the same idempotency key to learn its outcome")
@@ -138,7 +140,7 @@ func outcomeOf(err error) *refusal {
 
 // unread returns the refusal of a read after an error. A read can always be repeated.
 func unread(err error) *refusal {
-	if errors.Is(err, ErrNoLeader) {
+	if errors.Is(err, replica.ErrNoLeader) {
 		return problem(api.CodeNoLeader, "the cluster has no leader at the moment; add consistency=stale to read the state of this node")
 	}
 	return problem(api.CodeNotApplied, "the leader could not confirm that it still leads: send the request again")
@@ -152,6 +154,8 @@ func (s *Server) unmapped(ctx context.Context, err error, code api.Code) *refusa
 		p := problem(code, bad.Error())
 		p.Faults = bad.Faults
 		return p
+	case errors.Is(err, ErrNoSources):
+		return problem(api.CodeNotFound, err.Error())
 	case errors.Is(err, ErrTableChanged):
 		return problem(api.CodeTableChanged, strings.TrimPrefix(err.Error(), ErrTableChanged.Error()+": "))
 	case errors.Is(err, ErrSourceUnreachable):

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // TestErrors_EveryCodeIsReachableWithItsStatus makes the edge return every code of the table, and compares the status
@@ -85,14 +86,14 @@ func TestErrors_EveryCodeIsReachableWithItsStatus(t *testing.T) {
 	see(e.do(put, "/v1/caches/m", `{"table":"full"}`))
 	e.mappings.down.Store(true)
 	see(e.do(put, "/v1/mappings/m", `{"table":"t"}`))
-	for _, err := range []error{ErrNotApplied, ErrNoLeader, errors.New("something else"), &RefusedError{Code: "older_version", Detail: "no"}} {
+	for _, err := range []error{replica.ErrNotApplied, replica.ErrNoLeader, errors.New("something else"), &replica.RefusedError{Code: "older_version", Detail: "no"}} {
 		e.rep.fail(err)
 		see(e.do(post, "/v1/sessions", open))
 	}
 	e.rep.fail(nil)
 	for _, code := range []string{"node_not_found", "change_running", "transfer_failed",
 		"backup_damaged", "backup_newer", "tokens_exhausted", "restore_running", "backup_foreign", "state_unsaved", "several_nodes_stopping"} { // the last is not in the table
-		e.rep.removed = &RefusedError{Code: code, Detail: "no"}
+		e.rep.removed = &replica.RefusedError{Code: code, Detail: "no"}
 		see(e.do(remove, "/v1/cluster/nodes/n9", ""))
 	}
 

@@ -35,23 +35,22 @@ const (
 	inFlightPoll    = 5 * time.Millisecond
 )
 
-// Config has the dependencies of a Server. Replica and Mappings are required.
+// Config has the dependencies of a Server. All from Replica to Transactions are required.
 type Config struct {
 	Node            string
 	Version         string
 	ConfigFile      string // the path of the node's configuration, for advice; may be empty
 	Replica         Replica
+	Status          func(context.Context) api.Cluster // as this node sees the cluster
 	Mappings        Mappings
 	Servers         Servers
-	OtherServer     func(kind, name string) (nodes []string) // that mean another source or target by a name than the rest; may be nil
 	Outbox          Outbox
 	Relays          Relays
-	LacksFences     func(ctx context.Context, source string) bool // reports whether a source has no usable fence table; may be nil
 	Reconciliations Reconciliations
-	Backups         Backups
 	Caches          Caches
 	// Transactions is used only on the leader.
 	Transactions Transactions
+	Backups      Backups                // nil: there are no backups
 	Collectors   []prometheus.Collector // additional metrics for /metrics
 	Page         http.Handler           // serves /ui/; nil: there is no web page
 	Access       Access
@@ -115,9 +114,6 @@ type Server struct {
 
 // New returns a Server that is not ready yet; see SetReady.
 func New(cfg Config) (*Server, error) {
-	if cfg.Replica == nil || cfg.Mappings == nil {
-		return nil, errors.New("httpapi: Config.Replica and Config.Mappings are required")
-	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}

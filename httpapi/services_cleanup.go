@@ -156,13 +156,10 @@ func (s *Server) transactions(ctx context.Context, in *Consistent) (*answer[api.
 	if err := s.fresh(ctx, in.Consistency); err != nil {
 		return nil, err
 	}
-	out := &answer[api.Transactions]{Status: http.StatusOK, Index: s.revision()}
-	if s.cfg.Transactions != nil {
-		out.Body = s.cfg.Transactions.Transactions(ctx)
-		who := exchangeOf(ctx).who()
-		out.Body.Transactions = slices.DeleteFunc(out.Body.Transactions, func(t api.Transaction) bool { return !who.rights.Cover(access.Operate, t.Source) })
-		out.Body.Sources = slices.DeleteFunc(out.Body.Sources, func(t api.TransactionSource) bool { return !who.rights.Cover(access.Operate, t.Source) })
-	}
+	out := &answer[api.Transactions]{Status: http.StatusOK, Index: s.revision(), Body: s.cfg.Transactions.Transactions(ctx)}
+	who := exchangeOf(ctx).who()
+	out.Body.Transactions = slices.DeleteFunc(out.Body.Transactions, func(t api.Transaction) bool { return !who.rights.Cover(access.Operate, t.Source) })
+	out.Body.Sources = slices.DeleteFunc(out.Body.Sources, func(t api.TransactionSource) bool { return !who.rights.Cover(access.Operate, t.Source) })
 	if out.Body.Transactions == nil {
 		out.Body.Transactions = []api.Transaction{}
 	}
@@ -191,11 +188,9 @@ func (s *Server) killTransaction(ctx context.Context, in *api.KillTransaction) (
 	if err := s.fresh(ctx, api.Linearizable); err != nil {
 		return nil, err
 	}
-	err := ErrTransactionNotFound
+	var err error
 	out := &answer[api.KillVerdict]{Status: http.StatusOK, Index: s.revision()}
-	if s.cfg.Transactions != nil {
-		out.Body, err = s.cfg.Transactions.KillTransaction(ctx, id, in.Reason)
-	}
+	out.Body, err = s.cfg.Transactions.KillTransaction(ctx, id, in.Reason)
 	switch {
 	case err == nil:
 		return out, nil

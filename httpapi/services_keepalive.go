@@ -126,9 +126,10 @@ func (s *Server) awaitNews(ctx context.Context, k *keepalive) {
 		return
 	}
 
-	own, service := s.rep.Watch("instances", k.id), s.rep.Watch("services", k.service)
-	defer own.Close()
-	defer service.Close()
+	own, stopOwn := s.rep.Watch("instances", k.id)
+	defer stopOwn()
+	service, stopService := s.rep.Watch("services", k.service)
+	defer stopService()
 	timer := time.NewTimer(k.wait)
 	defer timer.Stop()
 
@@ -145,8 +146,8 @@ func (s *Server) awaitNews(ctx context.Context, k *keepalive) {
 		}
 
 		select {
-		case <-own.Wake():
-		case <-service.Wake():
+		case <-own:
+		case <-service:
 		case <-timer.C:
 			return
 		case <-s.draining:

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 func TestFastKeepalive_AnswersAsTheGeneralWayDoes(t *testing.T) {
@@ -33,7 +34,7 @@ func TestFastKeepalive_AnswersAsTheGeneralWayDoes(t *testing.T) {
 // panicking is a replica with a bug.
 type panicking struct{ Replica }
 
-func (panicking) Keepalive(context.Context, []string) ([]Lease, error) { panic("a bug") }
+func (panicking) Keepalive(context.Context, []string) ([]replica.Lease, error) { panic("a bug") }
 
 func TestFastKeepalive_PanicOnAnotherGoroutineIsAnsweredLikeAnyOther(t *testing.T) {
 	t.Parallel()

@@ -24,7 +24,7 @@ func TestConfig_EveryFaultIsReported(t *testing.T) {
 			t.Errorf("nothing is said about %q in: %v", word, err)
 		}
 	}
-	if _, err := New(Config{}, nil, Servers{}, nil); !errors.Is(err, ErrConfig) {
+	if _, err := New(Config{}, Parts{}); !errors.Is(err, ErrConfig) {
 		t.Errorf("New took an empty configuration: %v", err)
 	}
 }

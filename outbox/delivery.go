@@ -394,7 +394,7 @@ func (d *delivery) blameSource(ctx context.Context, open []*item, err error) boo
 	switch {
 	case runEnded(ctx):
 	case errors.Is(err, mysql.ErrTableChanged): // the source itself works
-		if look := d.run.task.tables; look == nil || !look(ctx, d.rule.name) {
+		if !d.run.parts.Tables(ctx, d.rule.name) {
 			d.postpone(open, sourceFault(err))
 		} // otherwise the rows are delivered again at once with the new record, or blocked by it
 	default:

@@ -17,8 +17,8 @@
 //   - The order is fixed: token, begin, row. A token is issued after its commit is visible, so a value that is written
 //     under a token is at least as new as that commit. In any other order the cache could keep an old value for ever.
 //   - A row is in one batch at a time. Where only the leader writes a mapping's keys, that and the epoch in Redis keep the
-//     order. Otherwise the guards do, and so they do while a batch of a former rule runs, or a node of an earlier release may
-//     write. (TestOrder_BatchOfARemovedMappingDoesNotOverwriteItsSuccessor, TestOrder_GuardsStayWhileAnEarlierReleaseMayWrite)
+//     order. Otherwise the guards do, and so they do while a batch of a former rule runs.
+//     (TestOrder_BatchOfARemovedMappingDoesNotOverwriteItsSuccessor)
 //   - A row without an event is written only in an epoch; [Task.RemoveNow] needs none. It is remembered like a settlement, or returned to the caller.
 //     (TestDeliverNow_WritesAndRemovesWithoutEventsAndGuards, TestDeliverNow_LeavesRowsToTheLog)
 //   - A Redis Cluster gets a value only after the node has proved that it still leads. It gets one without a guard only when no stray write
@@ -55,7 +55,7 @@
 // # Time
 //
 // The times of next attempts are cluster time, because they outlive the leader. Breakers and timeouts use the local
-// monotonic clock. Once an upgrade is finished, nothing polls: the task sleeps until an event or a mapping changes, a batch ends, an attempt is due,
+// monotonic clock. Nothing polls: the task sleeps until an event or a mapping changes, a batch ends, an attempt is due,
 // or a breaker allows a probe.
 //
 // # Failure

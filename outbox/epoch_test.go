@@ -3,12 +3,10 @@ package outbox_test
 import (
 	"context"
 	"crypto/rand"
-	"log/slog"
 	"sync/atomic"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/outbox"
@@ -23,10 +21,7 @@ func (w *world) process(t testing.TB, cluster string, source outbox.Source) *out
 	}
 	t.Cleanup(func() { closeAll(t, target.Close) })
 	target.WriteAs(func() string { return cluster })
-	task, err := outbox.New(w.cfg, w.log, outbox.Servers{
-		Sources: map[string]outbox.Source{sourceName: source},
-		Targets: map[string]outbox.Target{targetName: outbox.Redis(target)},
-	}, slog.New(slog.DiscardHandler))
+	task, err := outbox.New(w.cfg, partsOf(w.log, source, outbox.Redis(target)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +41,7 @@ func TestZombie_EpochRefusesTheOldLeadersValue(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := shared(t)
-			w.captured(t, fsm.Level)
+			w.captured(t)
 			cluster := rand.Text()
 			var freeze atomic.Bool
 			frozen, wake := make(chan struct{}), make(chan struct{})

@@ -343,8 +343,8 @@ func TestZombie_OldLeaderInMidBatchNeverWritesBackwards(t *testing.T) {
 // detached ignores the context: a packet that was sent cannot be called back.
 type detached struct{ outbox.Target }
 
-func (d detached) Begin(ctx context.Context, keys []string) (outbox.Batch, error) {
-	batch, err := d.Target.Begin(ctx, keys)
+func (d detached) Begin(ctx context.Context, keys []string, lastToken uint64) (outbox.Batch, error) {
+	batch, err := d.Target.Begin(ctx, keys, lastToken)
 	if err != nil {
 		return nil, err
 	}
@@ -481,8 +481,8 @@ type noInvalidate struct {
 	tries     *atomic.Int64
 }
 
-func (n noInvalidate) Begin(ctx context.Context, keys []string) (outbox.Batch, error) {
-	batch, err := n.Target.Begin(ctx, keys)
+func (n noInvalidate) Begin(ctx context.Context, keys []string, lastToken uint64) (outbox.Batch, error) {
+	batch, err := n.Target.Begin(ctx, keys, lastToken)
 	if err != nil {
 		return nil, err
 	}
@@ -571,19 +571,19 @@ func TestTableChanged_HoldsUpItsMappingAloneUntilTheRecordFits(t *testing.T) {
 	spec.Key = w.prefix + "other:{id}"
 	w.putMapping(t, "other", spec)
 	w.exec(t, "ALTER TABLE items RENAME COLUMN v TO w")
-	task := w.task(t)
 	var looks atomic.Int64
 	record := func() (m fsm.Mapping) {
 		w.log.View(func(s *fsm.State) { m, _ = s.Mapping(mappingName) })
 		return m
 	}
-	task.LookAtTables(func(_ context.Context, name string) bool {
+	w.servers.Tables = func(_ context.Context, name string) bool {
 		if looks.Add(1); name == "other" {
 			return false // no more is known
 		}
 		w.log.Must(t, fsm.ObserveTable{Mapping: name, Index: record().Index, Changed: "column v is gone"})
 		return true
-	})
+	}
+	task := w.task(t)
 	lead(t, task)
 	w.enqueue(t, row(1), fsm.RowRef{Mapping: "other", PK: row(2).PK})
 	blocked := func() string {

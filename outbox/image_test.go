@@ -18,7 +18,7 @@ import (
 func imageWorldOf(t *testing.T) (*world, *outbox.Task, *atomic.Int64) {
 	t.Helper()
 	w := shared(t)
-	w.captured(t, fsm.Level)
+	w.captured(t)
 	reads := &atomic.Int64{}
 	w.servers.Sources[sourceName] = sourceFunc(func(ctx context.Context, m *mapping.Mapping, pks [][]string) (map[string]*mapping.Row, error) {
 		if pks[0][0] != "0" { // that row only makes the deliveries prompt
@@ -95,7 +95,7 @@ func TestDeliverImages_ReadsARowIfAnEarlierReadMayHaveBeenNewer(t *testing.T) {
 			t.Parallel()
 			w := shared(t)
 			w.cfg.BatchRowsMax, w.cfg.RecentRowsMax = 20, 20
-			w.captured(t, fsm.Level)
+			w.captured(t)
 			task := w.task(t)
 			lead(t, task)
 			w.write(t, 1, "new")

@@ -58,7 +58,7 @@ func (l *lane) follows(record fsm.Mapping) bool {
 }
 
 // compile returns the compiled mapping of a record.
-func (p Servers) compile(record fsm.Mapping) (*mapping.Mapping, error) {
+func (p Parts) compile(record fsm.Mapping) (*mapping.Mapping, error) {
 	return p.Mappings.CompileWith(record.Name, record.Revision, record.Spec, record.Columns, (*mapping.Residue)(record.Residue))
 }
 
@@ -75,7 +75,7 @@ func (r *run) follow(record fsm.Mapping) {
 		l.blocked = BlockedTableChanged
 		return
 	}
-	compiled, err := r.servers.compile(record)
+	compiled, err := r.parts.compile(record)
 	if err != nil {
 		l.blocked = BlockedMappingBroken
 		r.logger.Error("a mapping cannot be used; its events stay pending", "mapping", record.Name, "revision", record.Revision, "error", err)
@@ -83,7 +83,7 @@ func (r *run) follow(record fsm.Mapping) {
 	}
 	l.rowsMax = min(r.cfg.BatchRowsMax, batchKeysMax/compiled.DeliveredKeysMax())
 	l.rows = min(l.rows, l.rowsMax)
-	next := &rule{name: record.Name, revision: record.Revision, mapping: compiled, source: r.servers.sourceOf(record), target: r.servers.Targets[record.Target]}
+	next := &rule{name: record.Name, revision: record.Revision, mapping: compiled, source: r.parts.sourceOf(record), target: r.parts.Targets[record.Target]}
 	l.source = nil
 	if compiled.NeedsRow() {
 		l.source = r.circuit(circuitName{kind: kindSource, name: record.Source, table: record.Table})

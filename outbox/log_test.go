@@ -11,7 +11,6 @@ import (
 type countedLog struct {
 	*solo.Log
 	views atomic.Int64
-	level atomic.Int64
 }
 
 func newLog() *countedLog { return &countedLog{Log: solo.New("n1")} }
@@ -20,8 +19,6 @@ func (l *countedLog) View(f func(*fsm.State)) {
 	l.views.Add(1)
 	l.Log.View(f)
 }
-
-func (l *countedLog) Level() int { return int(l.level.Load()) }
 
 func (l *countedLog) pending(mapping string) (n int) {
 	l.View(func(s *fsm.State) { n = s.Pending(mapping) })

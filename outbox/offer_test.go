@@ -17,12 +17,11 @@ import (
 	"github.com/quiescehq/quiesce/outbox"
 )
 
-// captured makes the mapping follow the binary log, and sets the level that the log reports.
-func (w *world) captured(t testing.TB, level int) {
+// captured makes the mapping follow the binary log.
+func (w *world) captured(t testing.TB) {
 	t.Helper()
 	cluster := rand.Text()
 	w.target.WriteAs(func() string { return cluster })
-	w.log.level.Store(int64(level))
 	spec := w.spec()
 	spec.Way = mapping.WayBinlog
 	w.putMapping(t, mappingName, spec)
@@ -49,7 +48,7 @@ func TestDeliverNow_WritesAndRemovesWithoutEventsAndGuards(t *testing.T) {
 	t.Parallel()
 	w := shared(t)
 	w.cfg.BatchRowsMax, w.cfg.BatchesMax = 20, 2
-	w.captured(t, fsm.Level)
+	w.captured(t)
 	task := w.task(t)
 	lead(t, task)
 	w.fill(t, 100)
@@ -75,7 +74,7 @@ func TestDeliverNow_WritesAndRemovesWithoutEventsAndGuards(t *testing.T) {
 func TestRemoveNow_RemovesKeysAndEndsLeasesEachTimeWithoutAToken(t *testing.T) {
 	t.Parallel()
 	w := shared(t)
-	w.captured(t, fsm.Level)
+	w.captured(t)
 	spec := w.spec()
 	spec.Mode = mapping.Invalidate
 	w.putMapping(t, mappingName, spec)
@@ -137,7 +136,7 @@ func TestDeliverNow_LeavesRowsToTheLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := shared(t)
-			w.captured(t, fsm.Level)
+			w.captured(t)
 			task := w.task(t)
 			lead(t, task)
 			w.write(t, 1, "old")
@@ -159,7 +158,7 @@ func TestDeliverNow_LeavesRowsToTheLog(t *testing.T) {
 func TestDeliverNow_DoesNotWaitForASourceThatHangs(t *testing.T) {
 	t.Parallel()
 	w := shared(t)
-	w.captured(t, fsm.Level)
+	w.captured(t)
 	var hang atomic.Bool
 	release := make(chan struct{})
 	w.servers.Sources[sourceName] = sourceFunc(func(ctx context.Context, m *mapping.Mapping, pks [][]string) (map[string]*mapping.Row, error) {
@@ -189,28 +188,10 @@ func TestDeliverNow_DoesNotWaitForASourceThatHangs(t *testing.T) {
 	w.agree(t, 1)
 }
 
-func TestOrder_GuardsStayWhileAnEarlierReleaseMayWrite(t *testing.T) {
-	t.Parallel()
-	w := shared(t)
-	w.captured(t, 2) // of the last release without epochs
-	task := w.task(t)
-	lead(t, task)
-	w.fill(t, 2)
-	for id := 1; id <= 2; id++ {
-		w.enqueue(t, row(id))
-		w.drained(t)
-		counted(t, task)
-		if rest := task.DeliverNow(t.Context(), rows(1, 2), 0); w.guardToken(t, id) == 0 || len(rest) != 1 {
-			t.Errorf("row %d: the guard has token %d, and the rest is %v", id, w.guardToken(t, id), rest)
-		}
-		w.log.level.Store(fsm.Level) // the last packet of such a node may still be on its way
-	}
-}
-
 func TestOrder_BatchOfARemovedMappingDoesNotOverwriteItsSuccessor(t *testing.T) {
 	t.Parallel()
 	w := shared(t)
-	w.captured(t, fsm.Level)
+	w.captured(t)
 	var hang atomic.Bool
 	release := make(chan struct{})
 	w.servers.Sources[sourceName] = sourceFunc(func(ctx context.Context, m *mapping.Mapping, pks [][]string) (map[string]*mapping.Row, error) {
@@ -242,7 +223,7 @@ func TestOrder_BatchOfARemovedMappingDoesNotOverwriteItsSuccessor(t *testing.T) 
 func TestOrder_EventsOfApplicationsLeaveTheirTokensInGuards(t *testing.T) {
 	t.Parallel()
 	w := shared(t)
-	w.captured(t, fsm.Level)
+	w.captured(t)
 	task := w.task(t)
 	lead(t, task)
 	w.fill(t, 2)
@@ -282,8 +263,7 @@ func TestDeliverRead_WritesWhatWasReadUnlessSomethingNewerMayBeCached(t *testing
 			t.Parallel()
 			w := shared(t)
 			w.cfg.BatchRowsMax, w.cfg.RecentRowsMax = 20, 20
-			w.servers.Mappings = &mapping.Cache{}
-			w.captured(t, fsm.Level)
+			w.captured(t)
 			task := w.task(t)
 			lead(t, task)
 			harness.Until(t, "the row is delivered without an event, and soon after its read", func() bool {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
@@ -31,16 +30,16 @@ func (t *Task) keepsGuards(mapping string) bool {
 type ordering struct {
 	lastToken  uint64             // the rows are read later, so they are at least as new as each event up to it
 	sole       bool               // see rediscache.Guarded
-	onlyEpochs bool               // every other writer of these keys uses epochs, and no batch of a former rule runs
+	onlyEpochs bool               // no batch of a former rule runs
 	readers    rediscache.Readers // who may depend on guards if the order does not
 	prefixes   []string           // of the keys that they read
 
 	strayBefore time.Time // see rediscache.Batch.EnterTimedEpoch
 }
 
-// orderingOf returns the ordering for a new batch of a lane. The caller must have called watchLevel.
+// orderingOf returns the ordering for a new batch of a lane.
 func (r *run) orderingOf(s *fsm.State, l *lane) ordering {
-	o := ordering{lastToken: s.Token(), onlyEpochs: r.allUseEpochs, strayBefore: r.strayBefore}
+	o := ordering{lastToken: s.Token(), onlyEpochs: true, strayBefore: r.strayBefore}
 	for running := range r.running {
 		// A batch of a former rule may have the same keys under other names of rows.
 		m, _ := s.Mapping(running.rule.name)
@@ -58,24 +57,6 @@ func (r *run) orderingOf(s *fsm.State, l *lane) ordering {
 	return o
 }
 
-// watchLevel finds out when no write of an earlier release can arrive any more, which only a guard would refuse. It must not
-// be called within Log.View.
-func (r *run) watchLevel() {
-	if r.allUseEpochs || r.servers.Level == nil {
-		return
-	}
-
-	pending := false
-	r.log.View(func(s *fsm.State) { pending = s.PendingCount() > 0 })
-	switch {
-	case !pending: // a write that is still on its way has left its event pending
-	case r.servers.Level() < feature.Level3:
-		r.olderSeenAt = time.Now()
-	default:
-		r.allUseEpochs = r.olderSeenAt.IsZero() || time.Since(r.olderSeenAt) > r.cfg.AttemptTimeout
-	}
-}
-
 // begin begins a round on the target, in an epoch if it has those.
 func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.run.cfg.CallTimeout)
@@ -87,13 +68,7 @@ func (d *delivery) begin(ctx context.Context, items []*item) (Batch, error) {
 	}
 
 	d.targetAsked = true
-	target, hasEpochs := d.run.servers.FullTargets[d.rule.mapping.Spec().Target]
-	if !hasEpochs {
-		d.takeValues(false)
-		return d.rule.target.Begin(ctx, keys)
-	}
-
-	batch, err := target.BeginInEpoch(ctx, keys, d.ordering.lastToken)
+	batch, err := d.rule.target.Begin(ctx, keys, d.ordering.lastToken)
 	if err != nil {
 		return nil, err
 	}

@@ -9,9 +9,6 @@ import (
 // heldPoll is the time between two questions whether a mapping is still held.
 const heldPoll = 25 * time.Millisecond
 
-// holds reports whether the keys of a mapping must not be touched now.
-func (r *run) holds(m fsm.Mapping) bool { return r.servers.Holds != nil && r.servers.Holds(m) }
-
 // plan is the work that was found in the state.
 type plan struct {
 	due     []dueRows     // batches to start
@@ -73,7 +70,7 @@ func (p *planner) visit(s *fsm.State, m fsm.Mapping) bool {
 		return true
 	case s.Paused(m):
 		return true // other reasons are determined when the pause has ended
-	case p.run.holds(m):
+	case p.run.parts.Holds(m):
 		p.sooner(heldPoll)
 		return true
 	case !l.follows(m):

@@ -23,15 +23,12 @@ func (d *delivery) clearPrefixes(ctx context.Context) {
 	for _, it := range d.items {
 		token = max(token, it.event.Token)
 	}
-	remove := d.run.servers.ClearPrefixes
-	if remove != nil && remove(ctx, spec.Target, spec.Prefixes, token) {
+	if d.run.parts.ClearPrefixes(ctx, spec.Target, spec.Prefixes, token) {
 		return
 	}
 
 	var clearedToken uint64
-	if cleared := d.run.servers.ClearedPrefixes; cleared != nil {
-		clearedToken, d.clearedAtMs = cleared(spec.Target, spec.Prefixes)
-	}
+	clearedToken, d.clearedAtMs = d.run.parts.ClearedPrefixes(spec.Target, spec.Prefixes)
 	for i := range d.items {
 		if settles(d.items[i]) && d.items[i].event.Token > clearedToken {
 			d.items[i].fail(&faultPrefixPending)

@@ -17,8 +17,7 @@ const formsAtOnce = 250
 // of render.
 func (d *delivery) keepReadersForms(ctx context.Context, rendered []*item, writes []rediscache.Guarded) error {
 	rule := d.rule.mapping
-	target, reads := d.run.servers.FullTargets[rule.Spec().Target]
-	if rule.Spec().Mode != mapping.WriteIfPresent || !reads {
+	if rule.Spec().Mode != mapping.WriteIfPresent {
 		return nil
 	}
 
@@ -30,7 +29,7 @@ func (d *delivery) keepReadersForms(ctx context.Context, rendered []*item, write
 		for i, o := range batch {
 			requests[i] = rediscache.KeyRequest{Key: o.write.Key, Type: rule.Spec().Encoding.Type(), Forever: true}
 		}
-		held, err := target.Read(ctx, requests)
+		held, err := d.rule.target.Read(ctx, requests)
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ func (t *Task) WrittenSince(target string, since time.Time) (rows []fsm.RowRef, 
 		return nil, false
 	}
 	revisions := map[string]uint64{}
-	t.log.View(func(s *fsm.State) {
+	t.parts.Log.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool {
 			if m.Target == target {
 				revisions[m.Name] = m.Revision

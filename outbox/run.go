@@ -18,12 +18,12 @@ const never = time.Duration(-1)
 
 // run is one term of the task. All fields but those noted belong to the goroutine of loop.
 type run struct {
-	task    *Task
-	cfg     Config
-	log     Log
-	servers Servers
-	logger  *slog.Logger
-	ledger  *ledger // has its own lock
+	task   *Task
+	cfg    Config
+	log    leader.Log
+	parts  Parts
+	logger *slog.Logger
+	ledger *ledger // has its own lock
 
 	timeline *timeline // has its own lock
 
@@ -39,9 +39,7 @@ type run struct {
 	offers  chan *offer           // any goroutine may send
 	offered []*offer              // not answered yet
 
-	allUseEpochs bool      // see watchLevel
-	olderSeenAt  time.Time // when the level was last too low for that
-	strayBefore  time.Time // every stray write had begun by then; zero if that is unknown
+	strayBefore time.Time // every stray write had begun by then
 
 	lacksProof atomic.Bool // the last proof of leadership has failed; any goroutine may use it
 
@@ -51,10 +49,10 @@ type run struct {
 
 func newRun(t *Task) *run {
 	var revision uint64
-	t.log.View(func(s *fsm.State) { revision = s.Revision() })
-	return &run{task: t, cfg: t.cfg, log: t.log, servers: t.servers, logger: t.logger, ledger: newLedger(t.cfg.RecentRowsMax, revision),
-		timeline: newTimeline(t.cfg.RecentRowsMax),
-		running:  map[*report]time.Time{}, offers: make(chan *offer),
+	t.parts.Log.View(func(s *fsm.State) { revision = s.Revision() })
+	return &run{task: t, cfg: t.cfg, log: t.parts.Log, parts: t.parts, logger: t.parts.Logger, ledger: newLedger(t.cfg.RecentRowsMax, revision),
+		timeline: newTimeline(t.cfg.RecentRowsMax), strayBefore: time.Now(),
+		running: map[*report]time.Time{}, offers: make(chan *offer),
 		lanes: map[string]*lane{}, free: t.cfg.BatchesMax, finished: make(chan *report, t.cfg.BatchesMax), circuits: map[circuitName]*circuit{}}
 }
 
@@ -70,11 +68,6 @@ func (r *run) loop(ctx context.Context) error {
 	alarm := time.NewTimer(time.Hour)
 	defer alarm.Stop()
 	for ctx.Err() == nil {
-		var levelDue <-chan time.Time
-		if r.watchStrays() {
-			levelDue = time.After(levelPoll)
-		}
-
 		alarm.Stop()
 		if wait := r.dispatch(ctx, deliveries); wait != never {
 			alarm.Reset(wait)
@@ -86,7 +79,6 @@ func (r *run) loop(ctx context.Context) error {
 			r.forgetLanes()
 		case <-pauses:
 		case <-alarm.C:
-		case <-levelDue:
 		case o := <-r.offers:
 			r.offered = append(r.offered, o)
 		case done := <-r.finished:
@@ -111,7 +103,6 @@ func (r *run) dispatch(ctx context.Context, deliveries *errgroup.Group) time.Dur
 	if wait := time.Until(r.hold); wait > 0 {
 		return wait
 	}
-	r.watchLevel()
 	plan := r.plan()
 	if len(plan.changed) > 0 {
 		for _, record := range plan.changed {
@@ -144,9 +135,7 @@ func (r *run) start(ctx context.Context, deliveries *errgroup.Group, due dueRows
 	}
 	r.ledger.claim(due.events, r.lookedAt)
 	r.task.claimed(name, len(due.events))
-	if r.task.tap != nil {
-		r.task.tap(due.events)
-	}
+	r.parts.Begun(due.events)
 	d := delivery{run: r, values: due.values}
 	d.report = &report{lane: due.lane, source: source, target: target, rule: due.lane.rule, events: due.events, offer: due.offer, ordering: due.ordering,
 		readAt: due.readAt}
@@ -174,7 +163,7 @@ func (r *run) conclude(done *report) {
 	done.lane.adapt(len(done.events), done.took, done.halve)
 	done.lane.fitBytes(len(done.events), done.rowBytes())
 	done.settleTickets()
-	done.noteIncidents(r.servers.Incidents)
+	done.noteIncidents(r.parts.Incidents)
 	r.noteStrays(done)
 	r.timeline.note(done)
 	touched := done.touched()
@@ -188,7 +177,7 @@ func (r *run) conclude(done *report) {
 		done.offer.concluded(done)
 		return
 	}
-	leader.Wake(r.task.progress)
+	leader.Wake(r.parts.Progress)
 	if done.proposeErr == nil {
 		r.refusals = 0
 		return

@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -27,7 +27,7 @@ type fakeTarget struct {
 	apply   func(writes []rediscache.Guarded) []rediscache.Outcome
 }
 
-func (f *fakeTarget) Begin(context.Context, []string) (outbox.Batch, error) {
+func (f *fakeTarget) Begin(context.Context, []string, uint64) (outbox.Batch, error) {
 	n := f.begins.Add(1)
 	if f.begin != nil {
 		if err := f.begin(n); err != nil {
@@ -37,6 +37,11 @@ func (f *fakeTarget) Begin(context.Context, []string) (outbox.Batch, error) {
 	return fakeBatch{f}, nil
 }
 
+func (*fakeTarget) Read(_ context.Context, requests []rediscache.KeyRequest) ([]mapping.Actual, error) {
+	return slices.Repeat([]mapping.Actual{{Type: mapping.TypeNone}}, len(requests)), nil
+}
+
+// fakeBatch belongs to no epoch, like the batch of an account that may not use markers.
 type fakeBatch struct{ target *fakeTarget }
 
 func (b fakeBatch) Apply(_ context.Context, writes []rediscache.Guarded) ([]rediscache.Outcome, error) {
@@ -48,6 +53,10 @@ func (b fakeBatch) Apply(_ context.Context, writes []rediscache.Guarded) ([]redi
 }
 
 func (fakeBatch) Invalidate(context.Context, []rediscache.KeyPair) error { return nil }
+func (fakeBatch) InEpoch() bool                                          { return false }
+func (fakeBatch) HasTimedEpochs() bool                                   { return false }
+func (fakeBatch) EnterTimedEpoch(time.Time)                              {}
+func (fakeBatch) Backdate(time.Time) bool                                { return false }
 func (fakeBatch) Close()                                                 {}
 
 func all(writes []rediscache.Guarded, outcome rediscache.Outcome) []rediscache.Outcome {
@@ -65,7 +74,7 @@ var noRows = sourceFunc(func(context.Context, *mapping.Mapping, [][]string) (map
 func bubble(t *testing.T, source outbox.Source, target outbox.Target) *world {
 	t.Helper()
 	w := &world{log: newLog(), cfg: outbox.Default(), prefix: "p:"}
-	w.servers = outbox.Servers{Sources: map[string]outbox.Source{sourceName: source}, Targets: map[string]outbox.Target{targetName: target}}
+	w.servers = partsOf(w.log, source, target)
 	columns := []mapping.Column{{Name: "id", Type: "bigint(20)", Kind: mapping.KindInteger, Bits: 64, KeyPart: 1},
 		{Name: "v", Type: "varchar(100)", Kind: mapping.KindText}, {Name: "n", Type: "int(11)", Kind: mapping.KindInteger, Bits: 32}}
 	w.log.Must(t, fsm.PutMapping{Name: mappingName, Source: sourceName, Target: targetName, Table: "items", Spec: asJSON(t, w.spec()), Columns: asJSON(t, columns)})
@@ -279,7 +288,7 @@ func BenchmarkDelivery(b *testing.B) {
 	w := shared(b)
 	const count = 50_000
 	w.fill(b, count)
-	task, err := outbox.New(w.cfg, w.log, w.servers, slog.New(slog.DiscardHandler))
+	task, err := outbox.New(w.cfg, w.servers)
 	if err != nil {
 		b.Fatal(err)
 	}

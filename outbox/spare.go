@@ -40,15 +40,14 @@ func (d *delivery) markRepeats() {
 func (d *delivery) spare(ctx context.Context) {
 	rule := d.rule.mapping.Compared()
 	source := d.rule.source
-	target, reads := d.run.servers.FullTargets[d.rule.mapping.Spec().Target]
 	anyRepeated := slices.ContainsFunc(d.items, func(it item) bool { return it.repeated })
-	if rule == nil || source == nil || !reads || !anyRepeated {
+	if rule == nil || source == nil || !anyRepeated {
 		return
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, spareWithin)
 	defer cancel()
-	cached := d.readRepeated(ctx, rule, target)
+	cached := d.readRepeated(ctx, rule)
 	if len(cached) == 0 {
 		return
 	}
@@ -86,7 +85,7 @@ type cachedKey struct {
 }
 
 // readRepeated returns the present keys of repeated events whose values can be compared, or nothing after an error.
-func (d *delivery) readRepeated(ctx context.Context, rule *mapping.Mapping, target rediscache.Deliverable) (cached []cachedKey) {
+func (d *delivery) readRepeated(ctx context.Context, rule *mapping.Mapping) (cached []cachedKey) {
 	var requests []rediscache.KeyRequest
 	for _, it := range d.open() {
 		if !it.repeated || rule.CheckTuple(it.tuple) != nil {
@@ -98,7 +97,7 @@ func (d *delivery) readRepeated(ctx context.Context, rule *mapping.Mapping, targ
 		}
 	}
 
-	values, err := target.Read(ctx, requests)
+	values, err := d.rule.target.Read(ctx, requests)
 	if err != nil {
 		return nil
 	}

@@ -3,7 +3,6 @@ package outbox_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"testing"
 	"time"
 
@@ -96,7 +95,7 @@ func (w *world) deliverSpoiled(t *testing.T, run, redisReply, mysqlReply int, fa
 	own.enqueueAll(t, spoiledRows)
 	cfg := outbox.Default()
 	cfg.BreakerOpen = 100 * time.Millisecond
-	task, err := outbox.New(cfg, own.log, outbox.Servers{Sources: map[string]outbox.Source{sourceName: source}, Targets: map[string]outbox.Target{targetName: outbox.Redis(target)}}, slog.New(slog.DiscardHandler))
+	task, err := outbox.New(cfg, partsOf(own.log, source, outbox.Redis(target)))
 	if err != nil {
 		t.Error(err)
 		return

@@ -130,14 +130,14 @@ func (t *Task) Breakers() []BreakerStats {
 // pendingStats reads the state separately for each mapping, so that each reading is short.
 func (t *Task) pendingStats() []MappingStats {
 	var records []fsm.Mapping
-	t.log.View(func(s *fsm.State) {
+	t.parts.Log.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool { records = append(records, m); return true })
 	})
 	out := make([]MappingStats, len(records))
 	for i, m := range records {
 		out[i] = MappingStats{Mapping: m.Name, Blocked: t.blocked(m)}
-		now := t.log.Now()
-		t.log.View(func(s *fsm.State) {
+		now := t.parts.Log.Now()
+		t.parts.Log.View(func(s *fsm.State) {
 			out[i].Pending, out[i].Dead, out[i].OldestMs = s.Pending(m.Name), s.Dead(m.Name), oldestMs(s, m.Name, now)
 		})
 	}
@@ -156,15 +156,15 @@ func oldestMs(s *fsm.State, mapping string, now uint64) uint64 {
 
 // blocked returns the reason that follow would find, without a run.
 func (t *Task) blocked(record fsm.Mapping) string {
-	compiled, err := t.servers.compile(record)
+	compiled, err := t.parts.compile(record)
 	switch {
 	case record.Changed != "":
 		return BlockedTableChanged
 	case err != nil:
 		return BlockedMappingBroken
-	case t.servers.Targets[record.Target] == nil:
+	case t.parts.Targets[record.Target] == nil:
 		return BlockedTargetMissing
-	case compiled.NeedsRow() && t.servers.sourceOf(record) == nil:
+	case compiled.NeedsRow() && t.parts.sourceOf(record) == nil:
 		return BlockedSourceMissing
 	}
 	return ""

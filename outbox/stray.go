@@ -4,50 +4,29 @@ import (
 	"context"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 // A Redis Cluster has timed epochs: see rediscache.Batch.EnterTimedEpoch. They rest on two rules. Each batch proves that its node still
 // leads, so all batches of former leaders have begun before this run. And the run notes when one of its own writes has failed.
 
-const (
-	// levelPoll is how often an idle run checks whether an upgrade is finished. The wait for a timed epoch begins only then.
-	levelPoll = time.Second
-
-	// proofRetry is the pause after a failed proof, so that a node without a quorum does not read the same rows in a tight loop.
-	proofRetry = 50 * time.Millisecond
-)
-
-// watchStrays sets strayBefore once no node of an earlier release can lead, because those write without a proof. It reports whether it
-// must be called again. It must not be called within Log.View.
-func (r *run) watchStrays() (isWaiting bool) {
-	if !r.strayBefore.IsZero() || r.servers.Leads == nil || r.servers.Level == nil {
-		return false
-	}
-	if r.servers.Level() < feature.Level9 {
-		return true
-	}
-
-	r.strayBefore = time.Now()
-	return false
-}
+// proofRetry is the pause after a failed proof, so that a node without a quorum does not read the same rows in a tight loop.
+const proofRetry = 50 * time.Millisecond
 
 // noteStrays ends the timed epochs if a write of a batch may still arrive at a Redis Cluster. All of them count as one, because two
 // targets may name the same cluster. It must be called before the batch's rows are released.
 func (r *run) noteStrays(done *report) {
-	if done.applied && done.isTimed && done.targetFault != nil && !r.strayBefore.IsZero() {
+	if done.applied && done.isTimed && done.targetFault != nil {
 		r.strayBefore = time.Now()
 	}
 }
 
 // mayWrite reports whether the rows that a round has read may be sent. Removals may arrive in any order, so they need no proof.
 func (d *delivery) mayWrite(ctx context.Context) bool {
-	leads := d.run.servers.Leads
-	if !d.isTimed || leads == nil || !d.rule.mapping.NeedsRow() {
+	if !d.isTimed || !d.rule.mapping.NeedsRow() {
 		return true
 	}
-	err := leads(ctx)
+	err := d.run.parts.Leads(ctx)
 	if err == nil {
 		d.run.lacksProof.Store(false)
 		return true

@@ -10,10 +10,8 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/pause"
 )
 
 const (
@@ -21,12 +19,11 @@ const (
 	timedWait     = 4 * timedDeadline
 )
 
-// timed returns a world with three rows whose target is a Redis Cluster, and whose node can prove that it leads.
-func timed(t *testing.T, level int) (*world, *services.RedisCluster) {
+// timed returns a world with three rows whose target is a Redis Cluster.
+func timed(t *testing.T) (*world, *services.RedisCluster) {
 	t.Helper()
 	w, cluster := clusteredWith(t, timedDeadline)
-	w.captured(t, level)
-	w.servers.Leads = func(context.Context) error { return nil }
+	w.captured(t)
 	w.fill(t, 3)
 	return w, cluster
 }
@@ -34,7 +31,7 @@ func timed(t *testing.T, level int) (*world, *services.RedisCluster) {
 func TestTimedEpoch_BeginsWhenNoStrayWriteCanArrive(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	w, cluster := timed(t, feature.Level9)
+	w, cluster := timed(t)
 	led := time.Now()
 	task := w.task(t)
 	lead(t, task)
@@ -68,29 +65,11 @@ func TestTimedEpoch_BeginsWhenNoStrayWriteCanArrive(t *testing.T) {
 	w.agree(t, 3)
 }
 
-func TestTimedEpoch_WaitsForTheEndOfAnUpgrade(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	w, _ := timed(t, feature.Level8)
-	task := w.task(t)
-	lead(t, task)
-	if err := pause.For(t.Context(), timedWait); err != nil {
-		t.Fatal(err)
-	}
-
-	finished := time.Now()
-	w.log.level.Store(feature.Level9)
-	w.deliverNow(t, task, row(1))
-	if waited := time.Since(finished); waited < timedWait {
-		t.Errorf("it wrote without events %s after the upgrade, want at least %s", waited, timedWait)
-	}
-}
-
 // G8: Redis would accept the value of a leader that was deposed while it read the row, and its successor may have left no guard.
 func TestTimedEpoch_FormerLeaderWritesNothing(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	w, _ := timed(t, feature.Level9)
+	w, _ := timed(t)
 	var losesDuringRead, isDeposed atomic.Bool
 	var refusedProofs atomic.Int32
 	w.servers.Sources[sourceName] = sourceFunc(func(ctx context.Context, m *mapping.Mapping, pks [][]string) (map[string]*mapping.Row, error) {

@@ -17,6 +17,9 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/querycache"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -42,7 +45,7 @@ type world struct {
 	target  *rediscache.Target
 	prefix  string
 	cfg     outbox.Config
-	servers outbox.Servers
+	servers outbox.Parts
 }
 
 // deadline is that of a write to Redis. It is as long as the guards allow, because the machine may be busy.
@@ -78,13 +81,32 @@ func newWorld(t testing.TB, dsn, redisAddr, prefix string, deadline time.Duratio
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { closeAll(t, w.target.Close) })
-	w.servers = outbox.Servers{
-		Sources: map[string]outbox.Source{sourceName: w.source},
-		Targets: map[string]outbox.Target{targetName: outbox.Redis(w.target)},
-	}
+	w.servers = partsOf(w.log, w.source, outbox.Redis(w.target))
 	w.exec(t, "CREATE TABLE items (id BIGINT PRIMARY KEY, v VARCHAR(100) NOT NULL, n INT NOT NULL)")
 	w.putMapping(t, mappingName, w.spec())
 	return w
+}
+
+// partsOf returns the parts of a node that leads, and on which no other task has anything to report.
+func partsOf(log *countedLog, source outbox.Source, target outbox.Target) outbox.Parts {
+	logger := slog.New(slog.DiscardHandler)
+	queryCaches := querycache.New(log, nil, logger)
+	return outbox.Parts{
+		Log:             log,
+		Logger:          logger,
+		Sources:         map[string]outbox.Source{sourceName: source},
+		Targets:         map[string]outbox.Target{targetName: target},
+		Shards:          &shard.Reader{Log: log},
+		Mappings:        &mapping.Cache{},
+		Incidents:       &incident.Board{},
+		Progress:        make(chan struct{}, 1),
+		Leads:           func(context.Context) error { return nil },
+		Holds:           func(fsm.Mapping) bool { return false },
+		Tables:          func(context.Context, string) bool { return false },
+		Begun:           func([]fsm.Event) {},
+		ClearPrefixes:   queryCaches.Clear,
+		ClearedPrefixes: queryCaches.Cleared,
+	}
 }
 
 func closeAll(t testing.TB, closers ...func() error) {
@@ -169,7 +191,7 @@ func (w *world) enqueueAll(t testing.TB, count int) {
 
 func (w *world) task(t testing.TB) *outbox.Task {
 	t.Helper()
-	task, err := outbox.New(w.cfg, w.log, w.servers, slog.New(slog.DiscardHandler))
+	task, err := outbox.New(w.cfg, w.servers)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -315,15 +337,15 @@ func (w *world) redis(t testing.TB, command string) string {
 	return strings.TrimRight(line, "\r\n")
 }
 
-// stepTarget lets a test act between the calls of a batch. It has no epochs; epoch_test.go tests those.
+// stepTarget lets a test act between the calls of a batch.
 type stepTarget struct {
 	outbox.Target
 	beforeApply func(ctx context.Context, writes []rediscache.Guarded)
 	afterApply  func(writes []rediscache.Guarded, outcomes []rediscache.Outcome, err error) error
 }
 
-func (s *stepTarget) Begin(ctx context.Context, keys []string) (outbox.Batch, error) {
-	batch, err := s.Target.Begin(ctx, keys)
+func (s *stepTarget) Begin(ctx context.Context, keys []string, lastToken uint64) (outbox.Batch, error) {
+	batch, err := s.Target.Begin(ctx, keys, lastToken)
 	if err != nil {
 		return nil, err
 	}

@@ -44,12 +44,15 @@ func statusOf(s *fsm.State, m fsm.Mapping) api.Cache {
 
 const whyPending = "its events stay pending until the test calls Deliver"
 
+// History implements httpapi.Caches. No samples are taken.
+func (caches) History(string) []api.CacheSample { return nil }
+
 // Wait implements httpapi.Caches.
 func (c caches) Wait(ctx context.Context, mapping string, _ time.Time) bool {
 	return c.awaitDelivery(ctx, c.pending(mapping))
 }
 
-// Barrier implements an optional part of httpapi.Caches. Like a real leader, it does not wait for a paused cache.
+// Barrier implements httpapi.Caches. Like a real leader, it does not wait for a paused cache.
 func (c caches) Barrier(ctx context.Context, names []string) (result api.BarrierResult, served bool) {
 	earlier := map[string][]fsm.Event{}
 	for _, name := range names {
@@ -94,12 +97,12 @@ func (c caches) pending(mapping string) (events []fsm.Event) {
 
 // awaitDelivery reports whether some events were settled before ctx ended.
 func (c caches) awaitDelivery(ctx context.Context, events []fsm.Event) bool {
-	changed := c.node.Watch("events", "")
-	defer changed.Close()
+	changed, stop := c.node.Watch("events", "")
+	defer stop()
 	for _, e := range events {
 		for c.isPending(e) {
 			select {
-			case <-changed.Wake():
+			case <-changed:
 			case <-ctx.Done():
 				return false
 			}

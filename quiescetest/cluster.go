@@ -41,8 +41,9 @@ func New(opts ...Option) *Cluster {
 	}
 	c := &Cluster{node: newNode(o.manual), faults: newFaults(), relays: &relays{}}
 	var err error
-	c.edge, err = httpapi.New(httpapi.Config{Access: httpapi.Access{Open: true, Hosts: []string{"*"}}, Node: nodeID, Version: "test", Replica: c.node, Mappings: anyMapping{}, Relays: c.relays,
-		Caches: caches{c.node}, Log: slog.New(slog.DiscardHandler)})
+	c.edge, err = httpapi.New(httpapi.Config{Access: httpapi.Access{Open: true, Hosts: []string{"*"}}, Node: nodeID, Version: "test",
+		Replica: c.node, Status: c.node.Status, Mappings: anyMapping{}, Relays: c.relays, Caches: caches{c.node},
+		Servers: noServers{}, Outbox: noServers{}, Reconciliations: noServers{}, Transactions: noServers{}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		panic(err) // an error in the routes, which no caller can cause
 	}

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // leases has the deadlines of the sessions in memory, like a leader. The state has them only as of the last logged
@@ -77,18 +77,18 @@ func (ls *leases) unlogged(ids []string) []string {
 }
 
 // extend moves the deadlines. The caller holds the node's lock, so that no session expires meanwhile.
-func (ls *leases) extend(ids []string, now uint64) []httpapi.Lease {
+func (ls *leases) extend(ids []string, now uint64) []replica.Lease {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	out := make([]httpapi.Lease, 0, len(ids))
+	out := make([]replica.Lease, 0, len(ids))
 	for _, id := range ids {
 		have := ls.set[id]
 		if have == nil {
-			out = append(out, httpapi.Lease{ID: id, Gone: true})
+			out = append(out, replica.Lease{ID: id, Gone: true})
 			continue
 		}
 		have.deadline = max(have.deadline, now+have.ttlMs)
-		out = append(out, httpapi.Lease{ID: id, TTLMs: have.ttlMs, RemainingMs: have.deadline - now})
+		out = append(out, replica.Lease{ID: id, TTLMs: have.ttlMs, RemainingMs: have.deadline - now})
 	}
 	return out
 }

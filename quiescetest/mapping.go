@@ -13,7 +13,7 @@ import (
 
 // anyMapping accepts every JSON object as a mapping, and every text or integer as a part of a primary key, because
 // there is no database with columns.
-type anyMapping struct{}
+type anyMapping struct{ noServers }
 
 func (anyMapping) Check(_ context.Context, _ string, spec []byte) (httpapi.Checked, error) {
 	var s struct{ Source, Target, Table string }

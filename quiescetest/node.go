@@ -10,7 +10,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/reach"
+	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 const (
@@ -38,7 +39,7 @@ type node struct {
 	leases  *leases
 	watches *watches
 	addr    string
-	leader  atomic.Pointer[httpapi.Leader]
+	leader  atomic.Pointer[replica.Leader]
 
 	publishes atomic.Bool // see PublishWatermarks
 }
@@ -59,7 +60,7 @@ func (n *node) lead() {
 	n.clock.start()
 	n.applyLocked(fsm.Op{Command: fsm.TermStart{Node: nodeID}})
 	n.leases.load(n.state)
-	n.leader.Store(&httpapi.Leader{ID: nodeID, HTTPAddr: n.addr, Self: true})
+	n.leader.Store(&replica.Leader{ID: nodeID, HTTPAddr: n.addr, Self: true})
 	n.settleLocked()
 	n.rearmLocked()
 }
@@ -70,7 +71,7 @@ func (n *node) resign() {
 	defer n.mu.Unlock()
 	n.leading = false
 	n.clock.stop()
-	n.leader.Store(&httpapi.Leader{})
+	n.leader.Store(&replica.Leader{})
 	n.disarmLocked()
 }
 
@@ -88,7 +89,7 @@ func (n *node) Propose(_ context.Context, ops ...fsm.Op) ([]fsm.Result, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.leading {
-		return nil, httpapi.ErrNoLeader
+		return nil, replica.ErrNoLeader
 	}
 
 	// Advance skips the time in which an instance would have sent keepalives, so here none is needed to become available.
@@ -121,7 +122,7 @@ func (n *node) applyLocked(ops ...fsm.Op) []fsm.Result {
 // Read implements httpapi.Replica. Everything that was acknowledged has already been applied.
 func (n *node) Read(context.Context) error {
 	if !n.Leader().Self {
-		return httpapi.ErrNoLeader
+		return replica.ErrNoLeader
 	}
 	return nil
 }
@@ -134,17 +135,19 @@ func (n *node) View(f func(*fsm.State)) {
 }
 
 // Watch implements httpapi.Replica.
-func (n *node) Watch(table, key string) httpapi.Watch { return n.watches.add(table, key) }
+func (n *node) Watch(table, key string) (wake <-chan struct{}, stop func()) {
+	return n.watches.add(table, key)
+}
 
 // Now implements httpapi.Replica.
 func (n *node) Now() uint64 { return n.clock.now() }
 
 // Keepalive implements httpapi.Replica.
-func (n *node) Keepalive(_ context.Context, ids []string) ([]httpapi.Lease, error) {
+func (n *node) Keepalive(_ context.Context, ids []string) ([]replica.Lease, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.leading {
-		return nil, httpapi.ErrNoLeader
+		return nil, replica.ErrNoLeader
 	}
 	if first := n.leases.unlogged(ids); len(first) > 0 {
 		n.applyLocked(fsm.Op{Command: fsm.RenewSessions{IDs: first}})
@@ -162,12 +165,15 @@ func (n *node) LeaseRemaining(session string) (uint64, bool) {
 }
 
 // Leader implements httpapi.Replica.
-func (n *node) Leader() httpapi.Leader { return *n.leader.Load() }
+func (n *node) Leader() replica.Leader { return *n.leader.Load() }
 
 // ClusterID implements httpapi.Replica.
 func (n *node) ClusterID() string { return "quiescetest" }
 
-// Status implements httpapi.Replica: a cluster of one.
+// Level implements httpapi.Replica.
+func (n *node) Level() int { return fsm.Level }
+
+// Status returns a cluster of one.
 func (n *node) Status(context.Context) api.Cluster {
 	l := n.Leader()
 	n.mu.RLock()
@@ -187,15 +193,26 @@ func (n *node) AdmitNode(ctx context.Context, id string) error { return n.Remove
 // RemoveNode implements httpapi.Replica.
 func (n *node) RemoveNode(_ context.Context, id string) error {
 	if id != nodeID {
-		return &httpapi.RefusedError{Code: string(api.CodeNodeNotFound), Detail: "no such node"}
+		return &replica.RefusedError{Code: string(api.CodeNodeNotFound), Detail: "no such node"}
 	}
-	return &httpapi.RefusedError{Code: string(api.CodeUnsafe), Detail: "it is the only node"}
+	return &replica.RefusedError{Code: string(api.CodeUnsafe), Detail: "it is the only node"}
 }
 
 // Transfer implements httpapi.Replica.
 func (n *node) Transfer(context.Context) error {
-	return &httpapi.RefusedError{Code: string(api.CodeUnsafe), Detail: "there is no other node"}
+	return &replica.RefusedError{Code: string(api.CodeUnsafe), Detail: "there is no other node"}
 }
+
+// TransferTo implements httpapi.Replica. The API does not call it for the leader itself.
+func (n *node) TransferTo(_ context.Context, id string) error {
+	return &replica.RefusedError{Code: string(api.CodeNodeNotFound), Detail: "the cluster knows no node " + id}
+}
+
+// The only node has no upgrade to finish, and no other node to ask.
+func (n *node) FinishUpgrade(context.Context) error                 { return nil }
+func (n *node) Ports() map[string]string                            { return nil }
+func (n *node) PortWithin() time.Duration                           { return 0 }
+func (n *node) Survey(context.Context, reach.Question) reach.Survey { return nil }
 
 // listensAt sets the leader's address.
 func (n *node) listensAt(addr string) {
@@ -203,6 +220,6 @@ func (n *node) listensAt(addr string) {
 	defer n.mu.Unlock()
 	n.addr = addr
 	if n.leading {
-		n.leader.Store(&httpapi.Leader{ID: nodeID, HTTPAddr: addr, Self: true})
+		n.leader.Store(&replica.Leader{ID: nodeID, HTTPAddr: addr, Self: true})
 	}
 }

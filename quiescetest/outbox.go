@@ -1,6 +1,7 @@
 package quiescetest
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -25,6 +26,12 @@ func (r *relays) Relays() []api.Relay { return []api.Relay{{Source: Source, Stat
 
 // Serves implements httpapi.Relays. Every source has a relay.
 func (r *relays) Serves(string) bool { return true }
+
+// Captures implements httpapi.Relays. No binary log is read.
+func (r *relays) Captures() []api.Capture { return nil }
+
+// LacksFences implements httpapi.Relays.
+func (r *relays) LacksFences(context.Context, string) bool { return false }
 
 // Nudge implements httpapi.Relays.
 func (r *relays) Nudge(source string) bool {

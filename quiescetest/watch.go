@@ -4,7 +4,6 @@ import (
 	"sync"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/httpapi"
 )
 
 type topic struct{ table, key string }
@@ -22,9 +21,7 @@ type watch struct {
 	set   *watches
 }
 
-func (w *watch) Wake() <-chan struct{} { return w.c }
-
-func (w *watch) Close() {
+func (w *watch) close() {
 	w.set.mu.Lock()
 	defer w.set.mu.Unlock()
 	delete(w.set.set[w.topic], w)
@@ -35,7 +32,7 @@ func (w *watch) Close() {
 
 func newWatches() *watches { return &watches{set: map[topic]map[*watch]struct{}{}} }
 
-func (ws *watches) add(table, key string) httpapi.Watch {
+func (ws *watches) add(table, key string) (wake <-chan struct{}, stop func()) {
 	w := &watch{c: make(chan struct{}, 1), topic: topic{table, key}, set: ws}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -43,7 +40,7 @@ func (ws *watches) add(table, key string) httpapi.Watch {
 		ws.set[w.topic] = map[*watch]struct{}{}
 	}
 	ws.set[w.topic][w] = struct{}{}
-	return w
+	return w.c, w.close
 }
 
 func (ws *watches) wake(changes []fsm.Change) {

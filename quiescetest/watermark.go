@@ -59,7 +59,7 @@ func PublishWatermarks[R Reply](t testing.TB, c *Cluster, rdb Redis[R]) {
 	t.Cleanup(running.Wait)
 }
 
-// PublishesWatermarks implements an optional part of httpapi.Caches.
+// PublishesWatermarks implements httpapi.Caches.
 func (c caches) PublishesWatermarks() bool { return c.node.publishes.Load() }
 
 type publisher struct {

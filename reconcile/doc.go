@@ -58,7 +58,7 @@
 //     confirmation: delivery never replaces a newer value. So filled keys do not count for the cap, and
 //     need no events if [Parts].DeliverRead takes them. (TestTask_FillLogsOnlyWhatIsNotDeliveredAtOnce)
 //     (TestTask_FillWritesWhatIsAbsentAndCountsItApart, TestTask_RowsWithEventsAreNotFilledAgain)
-//   - With [Parts].RenewsExpiry, the first repair of a changed mapping also writes the keys that have the right value, as
+//   - The first repair of a changed mapping also writes the keys that have the right value, as
 //     if it filled them. No comparison could tell a key with a former, shorter TTL from one that was written long ago.
 //     (TestCacheAdd_GivesEveryKeyAChangedExpiry)
 //   - Mode invalidate enqueues nothing for a row without a key. (TestTask_InvalidateRemovesWhatDiffers)

@@ -43,7 +43,7 @@ func (p *reconciliation) selectFills(b batch) []filling {
 
 // fill offers the marked rows of a batch to delivery, and notes which of them need no event any more.
 func (p *reconciliation) fill(ctx context.Context, b batch, readAt time.Time) {
-	if p.deliver == nil || p.logged.Mode != fsm.ReconciliationRewrite {
+	if p.logged.Mode != fsm.ReconciliationRewrite {
 		return
 	}
 

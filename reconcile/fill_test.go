@@ -22,6 +22,7 @@ func TestTask_FillWritesWhatIsAbsentAndCountsItApart(t *testing.T) {
 			w := newWorld(t, rows, func(s *mapping.Spec) {
 				s.Encoding, s.TTLMillis, s.Where = encoding, 600_000, []mapping.Condition{{Column: "name", Op: "!=", Value: &out}}
 			})
+			w.compared(rows)
 			w.unlink(0, 2*absent, 2) // even rows; row 1 must have no key
 			for i := 3; i < 43; i += 4 {
 				w.spoil(w.key(i))
@@ -48,6 +49,7 @@ func TestTask_FillIsHeldByDifferencesOnly(t *testing.T) {
 	t.Parallel()
 	const rows = 1_000
 	w := newWorld(t, rows, func(s *mapping.Spec) { s.TTLMillis = 600_000 })
+	w.compared(rows)
 	w.unlink(0, 600, 1)
 	w.spoil(w.key(700))
 	p := w.perform(fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Fill: true})
@@ -60,6 +62,7 @@ func TestTask_RowsWithEventsAreNotFilledAgain(t *testing.T) {
 	t.Parallel()
 	const rows = 600
 	w := newWorld(t, rows, func(s *mapping.Spec) { s.TTLMillis = 600_000 })
+	w.compared(rows)
 	refs := w.unlink(0, 20, 1)
 	w.log.Must(t, fsm.EnqueueEvents{Events: refs[:15]})
 	p := w.perform(fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Fill: true})
@@ -144,9 +147,10 @@ func TestTask_InvalidateRemovesAllKeysThatNobodyCanVouchFor(t *testing.T) {
 func TestTask_FillLogsOnlyWhatIsNotDeliveredAtOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 100, func(s *mapping.Spec) { s.TTLMillis = 600_000 })
+	w.compared(100)
 	absent := w.unlink(0, 20, 1)
 	defer w.lead(w.task(func(p *Parts) {
-		p.Deliver = func(_ context.Context, rows []fsm.RowRef, _ uint64) []fsm.RowRef {
+		p.DeliverRead = func(_ context.Context, _ mapping.Read, rows []fsm.RowRef, _ uint64) []fsm.RowRef {
 			return slices.DeleteFunc(slices.Clone(rows), func(row fsm.RowRef) bool { return row != absent[3] })
 		}
 	}))()

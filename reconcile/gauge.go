@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/coalesce"
+	"github.com/quiescehq/quiesce/internal/leader"
 )
 
 // usualLatencyFor is how long the lowest latency of a target counts as its usual one. A longer route becomes usual after this time.
@@ -18,10 +19,10 @@ const usualLatencyFor = 10 * time.Minute
 // gauge measures the load of the servers for all reconciliations and spot checks. Any goroutine may use it.
 type gauge struct {
 	config Config
-	log    Log
+	log    leader.Log
 	checks coalesce.Group[string] // by the names of the servers
 
-	isSaturated func(ctx context.Context, target string) bool // may be nil
+	isSaturated func(ctx context.Context, target string) bool
 
 	mu        sync.Mutex
 	latencies map[string][]latencyReading // by target; the oldest is the lowest
@@ -78,7 +79,7 @@ func (g *gauge) usualLatency(ctx context.Context, target string, latency time.Du
 
 	// With nothing to compare it to, a slow reading may mean distance or load, and a new leader often begins under load.
 	isAmbiguous := latency > g.config.TargetLatencyMax && !g.hasRecentReading(target, now)
-	if isAmbiguous && g.isSaturated != nil && g.isSaturated(ctx, target) {
+	if isAmbiguous && g.isSaturated(ctx, target) {
 		since, _ := g.saturatedSince.LoadOrStore(target, now.at)
 		if now.at.Sub(since.(time.Time)) <= usualLatencyFor { // a load that lasts becomes usual, as under any other leader
 			return 0

@@ -29,6 +29,11 @@ func (s *hookedSource) ReadPart(ctx context.Context, m *mapping.Mapping, part my
 	return s.Source.ReadPart(ctx, m, part, after, limit)
 }
 
+// ReadWindows leaves each window to ReadPart, which has the hook.
+func (*hookedSource) ReadWindows(context.Context, *mapping.Mapping, []mysql.Window) ([]mysql.Chunk, error) {
+	return nil, nil
+}
+
 func (s *hookedSource) ThreadsRunning(ctx context.Context) (int, error) {
 	if s.threads != nil {
 		return s.threads(), nil

@@ -18,11 +18,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
-// Sweeper is a [Target] whose keys can be scanned. [rediscache.Target] implements it.
-type Sweeper interface {
-	BeginSweep(ctx context.Context) (*rediscache.Sweep, error)
-}
-
 // orphansRemembered is the number of keys without a row that are remembered, because SCAN may return a key twice and it must
 // count once. Further keys may be counted twice.
 const orphansRemembered = 1 << 20
@@ -81,8 +76,6 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 		return nil, &failure{"not_comparable: keys without a row have no place in a range or a sample of the table"}
 	case slices.Contains(k.prefixes, "") && spec.OwnsPrefix:
 		return nil, &failure{"not_comparable: a key template begins with a column, so no prefix is the mapping's own"}
-	case p.sweeper == nil:
-		return nil, &failure{"internal: the target's keys cannot be listed"}
 	}
 	k.approval = p.presentApproval()
 	k.question = newQuestion()
@@ -91,7 +84,7 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	if p.seeksLateRows() {
 		k.suspects.HasRow = func(found compare.RowOfKey) { k.withRow = append(k.withRow, found) }
 	}
-	k.scanner = rediscache.Scanner{Target: p.sweeper, Pattern: patternOf(k.prefixes), Cursor: k.at.Cursor, Life: k.at.Life, Strides: true}
+	k.scanner = rediscache.Scanner{Target: p.target, Pattern: patternOf(k.prefixes), Cursor: k.at.Cursor, Life: k.at.Life, Strides: true}
 	return k, nil
 }
 

@@ -11,13 +11,13 @@ import (
 
 // beforeSweep runs a function when the second phase begins to list the keys.
 type beforeSweep struct {
-	Sweeper
+	Target
 	run func()
 }
 
 func (s beforeSweep) BeginSweep(ctx context.Context) (*rediscache.Sweep, error) {
 	s.run()
-	return s.Sweeper.BeginSweep(ctx)
+	return s.Target.BeginSweep(ctx)
 }
 
 func TestLateRow_DoesNotHideItsKeyFromBothPhases(t *testing.T) {
@@ -28,7 +28,7 @@ func TestLateRow_DoesNotHideItsKeyFromBothPhases(t *testing.T) {
 		w.log.Must(t, fsm.ObserveTable{Mapping: "orders", Miss: "the table was restored"})
 
 		restore := sync.OnceFunc(func() { w.exec("INSERT INTO orders VALUES (?, 'restored', 1, NULL)", id(7)) })
-		w.lead(w.task(func(p *Parts) { p.Sweepers = map[string]Sweeper{"cache": beforeSweep{w.target, restore}} }))
+		w.lead(w.task(func(p *Parts) { p.Targets = map[string]Target{"cache": beforeSweep{w.target, restore}} }))
 		w.ended(w.begin(fsm.ReconciliationOptions{Mode: mode, Orphans: true, Cap: 100}))
 
 		w.log.View(func(s *fsm.State) {

@@ -10,25 +10,14 @@ import (
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
-// Log has the methods of the replicated log that this task uses. They may be called from any goroutine.
-type Log interface {
-	// Propose writes the operations into one log entry and returns their results. After an error the outcome may be
-	// unknown.
-	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
-	// View runs f over the state under a read lock. f must not block, and must not keep the state.
-	View(f func(s *fsm.State))
-	// Watch returns a channel that receives after the table has changed. Several changes may cause one wake-up. The
-	// caller must call stop.
-	Watch(table, key string) (wake <-chan struct{}, stop func())
-	// Now returns the leader's cluster time in milliseconds.
-	Now() uint64
-}
-
 // Source is a MySQL server. [mysql.Source] implements it.
 type Source interface {
 	ReadPart(ctx context.Context, m *mapping.Mapping, part mysql.Part, after []string, limit int) (mysql.Chunk, error)
 	ReadRows(ctx context.Context, m *mapping.Mapping, tuples [][]string) (map[string]*mapping.Row, error)
 	EstimateRows(ctx context.Context, m *mapping.Mapping, part mysql.Part) (uint64, error)
+	// ReadWindows returns no chunks if the windows must be read one by one.
+	ReadWindows(ctx context.Context, m *mapping.Mapping, windows []mysql.Window) ([]mysql.Chunk, error)
+	Split(ctx context.Context, m *mapping.Mapping, part mysql.Part) (at []string, err error)
 	ThreadsRunning(ctx context.Context) (int, error)
 	// Received and AwaitApplied are for a replica, which may be behind the data that the cache follows. For a primary,
 	// Received returns nothing.
@@ -40,6 +29,10 @@ type Source interface {
 type Target interface {
 	Read(ctx context.Context, requests []rediscache.KeyRequest) ([]mapping.Actual, error)
 	Latency(ctx context.Context) (time.Duration, error)
+	// IsSaturated reports whether the target works nearly all the time, so that its latency is not taken for distance.
+	IsSaturated(ctx context.Context) bool
+	Identity(ctx context.Context) (rediscache.Identity, error)
+	BeginSweep(ctx context.Context) (*rediscache.Sweep, error)
 }
 
 // Acknowledgements is the outbox's memory of recent deliveries.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
-	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/pause"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -53,27 +52,19 @@ func (t *Task) awaitOrphans(ctx context.Context, record fsm.Reconciliation, keys
 		}
 
 		answer := fsm.ApproveReconciliation{ID: record.ID, Keep: true, Gone: true, WallMs: uint64(time.Now().UnixMilli())}
-		if err == nil && t.mayPropose(answer) {
+		if err == nil {
 			if result, err := p.propose(ctx, answer); err == nil && !result.Refused() {
 				p.logger.Info("the keys that awaited approval are gone or are being repaired, so the reconciliation is done")
 				return
 			}
-		}
-		if err == nil {
 			keys = []string{}
 		}
 
-		// The mapping or its table may have changed, or an upgrade is unfinished.
+		// The mapping or its table may have changed.
 		if pause.For(ctx, recheckEveryMax) != nil {
 			return
 		}
 	}
-}
-
-// mayPropose reports whether a command leaves the way back to the earlier release open.
-func (t *Task) mayPropose(c fsm.Command) bool {
-	level := leader.LevelOf(t.Log)
-	return level == nil || fsm.Op{Command: c}.For(level()).Level() <= level()
 }
 
 // orphanReader returns a reconciliation that reads by the same rules as the given one, and logs no checkpoint.
@@ -82,9 +73,6 @@ func (t *Task) orphanReader(ctx context.Context, record fsm.Reconciliation) (*re
 		progress: &progress{}, memory: &recollection{}, logged: record, removals: t.removals, limits: &t.limits, gauge: t.gauge}
 	if err := p.prepare(ctx, t.Parts); err != nil {
 		return nil, err
-	}
-	if p.sweeper == nil {
-		return nil, errMayNotScan
 	}
 
 	p.seekOrphans()
@@ -203,7 +191,7 @@ func (p *reconciliation) orphanPage(ctx context.Context, at fsm.KeyCursor, perSe
 
 // keyPage scans the next keys. After a restart of the target, it begins with the first key.
 func (p *reconciliation) keyPage(ctx context.Context, at fsm.KeyCursor, perSecond uint64) ([]string, fsm.KeyCursor, error) {
-	scanner := rediscache.Scanner{Target: p.sweeper, Pattern: patternOf(p.mapping.Prefixes()), Cursor: at.Cursor, Life: at.Life}
+	scanner := rediscache.Scanner{Target: p.target, Pattern: patternOf(p.mapping.Prefixes()), Cursor: at.Cursor, Life: at.Life}
 	defer scanner.Close()
 
 	var keys []string

@@ -28,8 +28,8 @@ import (
 // judge owns everything that changes.
 type reconciliation struct {
 	config   Config
-	log      Log
-	deliver  func(context.Context, mapping.Read, []fsm.RowRef, uint64) []fsm.RowRef // nil: all repairs are logged
+	log      leader.Log
+	deliver  func(context.Context, mapping.Read, []fsm.RowRef, uint64) []fsm.RowRef
 	logger   *slog.Logger
 	progress *progress
 
@@ -44,7 +44,6 @@ type reconciliation struct {
 	comparer *compare.Comparer // used only by judge
 	source   Source
 	target   Target
-	sweeper  Sweeper // nil if the target's keys cannot be listed
 
 	hasTurn func() bool
 	limits  *serverLimits
@@ -127,7 +126,7 @@ func (p *reconciliation) work(ctx context.Context, parts Parts) error {
 	switch {
 	case err == nil:
 		return p.finish(ctx, "")
-	case failed == tableChanged && parts.Tables != nil && parts.Tables(ctx, p.logged.Mapping):
+	case failed == tableChanged && parts.Tables(ctx, p.logged.Mapping):
 		return errMoved // the record now describes how the table has changed
 	case isFailure:
 		return p.finish(ctx, failed.reason)
@@ -181,9 +180,7 @@ func startAfter(cursor string) ([]string, error) {
 func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	p.name = p.logged.Mapping
 	p.revision = p.logged.Revision
-	if parts.Tables != nil {
-		parts.Tables(ctx, p.logged.Mapping)
-	}
+	parts.Tables(ctx, p.logged.Mapping)
 	record, err := p.mappingRecord()
 	if err != nil {
 		return err
@@ -201,17 +198,16 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	})
 	p.unproven = p.logged.Counts.InFlight > 0 // whoever has logged these rows has not said why
 	p.index = record.Index
-	p.sweeper = parts.Sweepers[record.Target]
 	if err := p.suits(); err != nil {
 		return err
 	}
 	if p.part, err = partOf(p.logged); err != nil {
 		return err
 	}
-	p.renewsExpiry = parts.RenewsExpiry && isFirstRepair(p.logged, record)
+	p.renewsExpiry = isFirstRepair(p.logged, record)
 	err = p.retry(ctx, laneJudge, func() error {
 		var known bool
-		p.source, _ = parts.sourceOf(record)
+		p.source = parts.sourceOf(record)
 		if p.source == nil {
 			return fmt.Errorf("%w: %s", errSourceMissing, record.Source)
 		}
@@ -233,19 +229,13 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	}
 	p.source = limitedSource{p.source, p.config.limitOf(&p.limits.sources, record.Source)}
 	reads := limitIn(&p.limits.values, record.Target, p.config.ReconciliationsMax)
-	if measured := parts.Measured[record.Target]; measured != nil {
-		parts.Measured = map[string]rediscache.Measurable{record.Target: limitedMeasure{measured, reads}} // parts is a copy
-	}
-	reading := parts.forComparer(record, p.mapping)
+	reading := parts.forComparer(record, p.mapping, limitedTarget{p.target, reads})
 	reading.Source = p.source
-	reading.Target = limitedTarget{p.target, reads}
 	reading.Fill = p.logged.Fill
 	if p.logged.Mode == fsm.ReconciliationDryRun { // it adds nothing, and reports all that is absent
 		reading.NoRoom = nil
 	}
-	if level := leader.LevelOf(parts.Log); level != nil {
-		reading.KeyBytesMax = fsm.PKBytesMaxAt(level())
-	}
+	reading.KeyBytesMax = fsm.VeryLongPKBytesMax
 	reading.Forms = parts.Forms
 	reading.Distrust = distrustOf(p.logged, record)
 	if parts.Exact {
@@ -257,23 +247,20 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	return nil
 }
 
-func (p Parts) forComparer(record fsm.Mapping, m *mapping.Mapping) compare.Parts {
-	source, _ := p.sourceOf(record)
-	parts := compare.Parts{Name: record.Name, Mapping: m, Log: p.Log, Source: source, Target: p.Targets[record.Target],
+func (p Parts) forComparer(record fsm.Mapping, m *mapping.Mapping, target Target) compare.Parts {
+	source := p.sourceOf(record)
+	parts := compare.Parts{Name: record.Name, Mapping: m, Log: p.Log, Source: source, Target: target,
 		Deliveries: p.Acknowledged, Relays: p.Relays, AdoptedByOthers: p.AdoptedByOthers}
-	if p.BinlogRelays != nil && m.Spec().Way == mapping.WayBinlog {
-		parts.Relays = p.BinlogRelays
+	parts.NoRoom = (&roomCheck{log: p.Log, mapping: record.Name, target: target}).noRoom
+	parts.OfOthers = func(ctx context.Context, keys []string) (map[string]bool, error) {
+		return p.OfOthers(ctx, record.Name, keys)
 	}
-	if target := p.Measured[record.Target]; target != nil {
-		parts.NoRoom = (&roomCheck{log: p.Log, mapping: record.Name, target: target}).noRoom
+
+	if m.Spec().Way == mapping.WayBinlog {
+		parts.Relays = p.BinlogRelays
 	}
 	if tables, isSharded := source.(*shard.Tables); isSharded {
 		parts.Twins = tables.Twins
-	}
-	if p.OfOthers != nil {
-		parts.OfOthers = func(ctx context.Context, keys []string) (map[string]bool, error) {
-			return p.OfOthers(ctx, record.Name, keys)
-		}
 	}
 	return parts
 }
@@ -282,7 +269,7 @@ func (p Parts) forComparer(record fsm.Mapping, m *mapping.Mapping) compare.Parts
 // node cannot use the mapping or its servers.
 func (p Parts) valueComparer(record fsm.Mapping) *compare.Comparer {
 	m, err := p.compile(record)
-	source, _ := p.sourceOf(record)
+	source := p.sourceOf(record)
 	if err != nil || source == nil || p.Targets[record.Target] == nil {
 		return nil
 	}
@@ -290,7 +277,7 @@ func (p Parts) valueComparer(record fsm.Mapping) *compare.Comparer {
 	if !m.NeedsRow() {
 		return nil
 	}
-	return compare.New(p.forComparer(record, m))
+	return compare.New(p.forComparer(record, m, p.Targets[record.Target]))
 }
 
 // mappingRecord returns the mapping, if it has not changed since the reconciliation began. Otherwise half of the table
@@ -380,7 +367,7 @@ func (p *reconciliation) propose(ctx context.Context, command fsm.Command) (fsm.
 	return answer, err
 }
 
-func proposeOnce(ctx context.Context, log Log, command fsm.Command) (fsm.Result, error) {
+func proposeOnce(ctx context.Context, log leader.Log, command fsm.Command) (fsm.Result, error) {
 	results, err := log.Propose(ctx, fsm.Op{Command: command})
 	if err != nil {
 		return fsm.Result{}, fmt.Errorf("%w: %w", errLog, err)

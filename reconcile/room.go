@@ -8,8 +8,8 @@ import (
 
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // roomKnownFor is how long a reading of a target's memory is used.
@@ -17,9 +17,9 @@ const roomKnownFor = 250 * time.Millisecond
 
 // roomCheck tells the comparer of one mapping whether keys may be added to its target.
 type roomCheck struct {
-	log     Log
+	log     leader.Log
 	mapping string
-	target  rediscache.Measurable
+	target  Target
 
 	asked time.Time
 	full  bool

@@ -21,7 +21,7 @@ const (
 // scheduler starts reconciliations when their slots are due. The replicated state has the last used slot, so that two
 // leaders use none twice. It belongs to one goroutine.
 type scheduler struct {
-	log    Log
+	log    leader.Log
 	clock  func() time.Time
 	logger *slog.Logger
 	known  map[string]*timetable // by mapping

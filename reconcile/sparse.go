@@ -27,7 +27,7 @@ const (
 // mayBeSparse reports whether it is worth listing the keys.
 func (p *reconciliation) mayBeSparse() bool {
 	repairsAll := p.logged.Mode == fsm.ReconciliationInvalidate && p.logged.Orphans && p.logged.Shards == ""
-	return p.isAdopted() && repairsAll && p.sweeper != nil && p.logged.Cursor == "" && p.estimate >= sparseTableRowsMin
+	return p.isAdopted() && repairsAll && p.logged.Cursor == "" && p.estimate >= sparseTableRowsMin
 }
 
 // cachedRows returns the tuples of the rows that have keys. sparse is false if the table should be read instead.
@@ -58,7 +58,7 @@ type cachedKey struct {
 // listKeys returns the keys that fit a template. It gives up if they are many, or Redis does not list them.
 func (p *reconciliation) listKeys(ctx context.Context) (keys []cachedKey, complete bool) {
 	limit := int(min(p.estimate/sparseRowsPerKeyMin, sparseKeysMax))
-	scanner := rediscache.Scanner{Target: p.sweeper, Pattern: patternOf(p.mapping.Prefixes())}
+	scanner := rediscache.Scanner{Target: p.target, Pattern: patternOf(p.mapping.Prefixes())}
 	defer scanner.Close()
 
 	complete = true

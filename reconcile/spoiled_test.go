@@ -3,7 +3,6 @@ package reconcile
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"testing"
 	"time"
 
@@ -122,7 +121,7 @@ func (s *spoiled) run(t *testing.T, redisReply, mysqlReply int, fault replies.Fa
 	m := s.mapping
 	log.Must(t, fsm.PutMapping{Name: m.Name, Source: m.Source, Target: m.Target, Table: m.Table, Spec: m.Spec, Columns: m.Columns})
 	id := log.Must(t, fsm.StartReconciliation{Mapping: m.Name, ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, ConfirmMs: 1}}).Reconciliation.ID
-	task, err := New(config, Parts{Log: log, Acknowledged: newMemory(), Logger: slog.New(slog.DiscardHandler), Sources: map[string]Source{"shop": source}, Targets: map[string]Target{"cache": target}})
+	task, err := New(config, WithoutCluster(log, map[string]Source{"shop": source}, map[string]Target{"cache": target}))
 	if err != nil {
 		t.Error(err)
 		return

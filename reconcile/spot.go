@@ -81,7 +81,7 @@ func (t *Task) runSpots(ctx context.Context, group *errgroup.Group) {
 	for name := range t.Sources {
 		group.Go(func() error { return newSpotter(t, name).run(ctx) })
 	}
-	for name, target := range t.Sweepers {
+	for name, target := range t.Targets {
 		group.Go(func() error { return (&spotScanner{task: t, name: name, target: target}).run(ctx) })
 	}
 }
@@ -104,7 +104,7 @@ func (t *Task) onlyInvalidates(m fsm.Mapping) bool {
 	return err == nil && !readablePart(rule).NeedsRow()
 }
 
-// SpotChecks returns what the spot checks have seen of a cache. It may be called within [Log].View.
+// SpotChecks returns what the spot checks have seen of a cache. It may be called within Log.View.
 func (t *Task) SpotChecks(m fsm.Mapping) (report spot.Report) {
 	known := false
 	t.spots.locked(func() {
@@ -135,7 +135,7 @@ func (t *Task) SpotChecks(m fsm.Mapping) (report spot.Report) {
 }
 
 // AskForSpotCheck asks for a look at a cache that begins after a moment. [spot.Report].Settled shows when that is done.
-// It may be called within [Log].View.
+// It may be called within Log.View.
 func (t *Task) AskForSpotCheck(m fsm.Mapping, after time.Time) {
 	repeated := false
 	t.spots.locked(func() {

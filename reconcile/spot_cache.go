@@ -86,7 +86,7 @@ func (c *mappingSpotChecks) follow(now spotRecord) {
 	usable := c.queue.Comparer != nil
 	if usable {
 		c.table.mapping = c.queue.Comparer.Mapping
-		c.table.source, c.table.splitter = c.task.sourceOf(now.Mapping)
+		c.table.source = c.task.sourceOf(now.Mapping)
 	}
 
 	wasSuspended := c.suspended

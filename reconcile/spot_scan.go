@@ -28,7 +28,7 @@ const (
 type spotScanner struct {
 	task   *Task
 	name   string
-	target Sweeper
+	target Target
 
 	thorough keyScan // waits for caches that are behind, so that every key is compared
 	sampling keyScan // never waits, so that a large cache does not keep keys from the small ones
@@ -239,11 +239,7 @@ func (s *spotScanner) give(keys []string, takers []taker, thorough bool) (full b
 // compareSomeKeys compares the cache's keys among the first ones of its target, which are all keys of a small target. It
 // returns their cost in rows.
 func (c *mappingSpotChecks) compareSomeKeys(ctx context.Context) (int, error) {
-	target, sweeps := c.task.Sweepers[c.record.Target]
-	if !sweeps {
-		return 0, nil
-	}
-
+	target := c.task.Targets[c.record.Target]
 	scanner := rediscache.Scanner{Target: target, Pattern: patternOf(c.table.mapping.Prefixes()), Strides: true}
 	var rows [][]string
 	looked := 0

@@ -368,7 +368,7 @@ func (s *spotter) attempt(ctx context.Context, c *mappingSpotChecks, work func(c
 	if code == "target_unreachable" { // so that the other caches of this target do not each wait for a timeout
 		s.loads[c.record.Target] = spotHold{until: time.Now().Add(spotRest), why: why}
 	}
-	if code == "table_changed" && s.task.Tables != nil {
+	if code == "table_changed" {
 		s.task.Tables(bounded, c.record.Name)
 	}
 }

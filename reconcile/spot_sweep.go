@@ -26,9 +26,8 @@ const (
 
 // table holds the mapping and the source whose rows a sweep reads.
 type table struct {
-	mapping  *mapping.Mapping
-	source   Source
-	splitter mysql.Splitter // nil if the source cannot divide a table
+	mapping *mapping.Mapping
+	source  Source
 }
 
 // sweep moves through a table again and again. A large table is divided into segments, which take turns. So damage to
@@ -164,8 +163,8 @@ func (s *sweep) read(ctx context.Context, p table, window, windows int) (rows []
 
 // readWindows returns a chunk for each window. It needs one statement if the source can read them together.
 func (p table) readWindows(ctx context.Context, windows []mysql.Window) ([]mysql.Chunk, error) {
-	if reader, can := p.splitter.(mysql.WindowReader); can && len(windows) > 1 {
-		if chunks, err := reader.ReadWindows(ctx, p.mapping, windows); chunks != nil || err != nil {
+	if len(windows) > 1 {
+		if chunks, err := p.source.ReadWindows(ctx, p.mapping, windows); chunks != nil || err != nil {
 			return chunks, err
 		}
 	}
@@ -222,9 +221,6 @@ func (s *sweep) unread() {
 // shortest possible time between two turns.
 func (s *sweep) divide(ctx context.Context, p table, windows int, gapMin time.Duration) (err error) {
 	s.noteTurn(gapMin)
-	if p.splitter == nil {
-		return nil
-	}
 
 	if last := s.segments[len(s.segments)-1]; time.Since(s.estimated) > segmentsWithin && last.cursor != nil {
 		rows, err := p.source.EstimateRows(ctx, p.mapping, last.part)
@@ -280,7 +276,7 @@ func (s *sweep) tooLarge(windows int) int {
 // split divides a segment. Both halves begin a new pass.
 func (s *sweep) split(ctx context.Context, p table, at int) error {
 	x := s.segments[at]
-	middle, err := p.splitter.Split(ctx, p.mapping, x.part)
+	middle, err := p.source.Split(ctx, p.mapping, x.part)
 	if err != nil || middle == nil {
 		x.whole = true // a failure of the server also shows in the next read
 		return nil

@@ -37,12 +37,6 @@ func newSpotWorld(t *testing.T, rows int, change func(*mapping.Spec)) *spotWorld
 	return w
 }
 
-func (w *spotWorld) compared(rows int) {
-	id := w.start(fsm.ReconciliationDryRun, 0, 0)
-	w.log.Must(w.t, fsm.CheckpointReconciliation{ID: id, Cursor: `["0"]`, Counts: fsm.ReconciliationCounts{Rows: uint64(rows)}})
-	w.log.Must(w.t, fsm.FinishReconciliation{ID: id, Keep: true})
-}
-
 func (w *spotWorld) elect(change func(*Parts)) {
 	if w.resign != nil {
 		w.resign()
@@ -305,7 +299,7 @@ func TestSpot_DamageToNeighboursIsFoundInOneRound(t *testing.T) {
 				after, all[mapping.EncodeKey(row.PK)] = row.PK, len(all)
 			}
 		}
-		p, s := table{source: w.source, splitter: w.source, mapping: w.mapping}, newSweep(rows)
+		p, s := table{source: w.source, mapping: w.mapping}, newSweep(rows)
 		var seen [40]bool // a twentieth of the table has one of these parts in it
 		turns := 0
 		for ; turns < 40 && slices.Contains(seen[:], false); turns++ {
@@ -368,7 +362,7 @@ func TestSpot_KeysOfAnotherProgramDoNotStopRepairs(t *testing.T) {
 func TestSweep_ReturnsToOldRowsOfATableThatGrowsFasterThanItIsRead(t *testing.T) {
 	t.Parallel()
 	w := newSpotWorld(t, 100, nil)
-	p, s, firsts := table{source: w.source, splitter: w.source, mapping: w.mapping}, newSweep(100), 0
+	p, s, firsts := table{source: w.source, mapping: w.mapping}, newSweep(100), 0
 	for range 15 {
 		w.exec("INSERT INTO orders SELECT id + (SELECT MAX(id) FROM orders), name, total, note FROM orders ORDER BY id LIMIT 200")
 		rows, _, err := s.read(t.Context(), p, spotWindowMax, 1)

@@ -28,6 +28,11 @@ func (s *timingOutSource) ReadPart(ctx context.Context, m *mapping.Mapping, part
 	return s.Source.ReadPart(ctx, m, part, after, limit)
 }
 
+// ReadWindows leaves each window to ReadPart.
+func (*timingOutSource) ReadWindows(context.Context, *mapping.Mapping, []mysql.Window) ([]mysql.Chunk, error) {
+	return nil, nil
+}
+
 func (w *spotWorld) electWithTimeouts(rowsMax int64) *timingOutSource {
 	source := &timingOutSource{Source: w.source}
 	source.rowsMax.Store(rowsMax)

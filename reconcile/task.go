@@ -2,7 +2,6 @@ package reconcile
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -16,62 +15,43 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/incident"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
-// Parts has the dependencies of a Task. Sources and Targets are keyed by the names that mappings use, and must not
-// change after New. Relays is nil if no source has an outbox table.
+// Parts has the dependencies of a Task. All but Forms and Exact are required: see [WithoutCluster]. Sources and Targets are keyed
+// by the names that mappings use, and must not change after New.
 type Parts struct {
-	Log          Log
+	Log          leader.Log
+	Logger       *slog.Logger
 	Sources      map[string]Source
 	Targets      map[string]Target
+	Shards       *shard.Reader // reads the rows of sharded mappings
 	Acknowledged Acknowledgements
 	Relays       Relays
-	Incidents    *incident.Board                                        // is told while MySQL denies a reconciliation its rows; may be nil
-	Mappings     *mapping.Cache                                         // shared with other users of compiled mappings; nil: a new one
-	Forms        *forms.Rules                                           // for a cache that another program writes; nil: values are the bytes that Quiesce writes
-	Exact        bool                                                   // without Forms: that also holds for values that readers have stored
-	Clock        func() time.Time                                       // wall clock for schedules and their windows; nil: this machine's
-	Tables       func(ctx context.Context, mapping string) (moved bool) // compares a mapping's record with its table, and reports whether the record has changed; nil: not checked
-	Logger       *slog.Logger
+	BinlogRelays Relays           // replaces Relays for the mappings that follow the binary log
+	Incidents    *incident.Board  // is told while MySQL denies a reconciliation its rows
+	Mappings     *mapping.Cache   // shared with other users of compiled mappings
+	Clock        func() time.Time // wall clock for schedules and their windows
 
-	// By the same names: the targets whose keys can be listed, and the sources whose tables spot checks can divide.
-	Sweepers  map[string]Sweeper
-	Splitters map[string]mysql.Splitter
+	Forms *forms.Rules // for a cache that another program writes; nil: values are the bytes that Quiesce writes
+	Exact bool         // without Forms: that also holds for values that readers have stored
 
-	// By the same names: the targets to which no keys are added while they are nearly full.
-	Measured map[string]rediscache.Measurable
-	// IsSaturated reports whether a target works nearly all the time, so that its latency is not taken for distance. It may be nil.
-	IsSaturated func(ctx context.Context, target string) bool
-	// OfOthers returns those of a mapping's keys without a row that belong to another cache. It may be nil.
+	// Tables compares a mapping's record with its table, and reports whether the record has changed.
+	Tables func(ctx context.Context, mapping string) (moved bool)
+	// OfOthers returns those of a mapping's keys without a row that belong to another cache.
 	OfOthers func(ctx context.Context, mapping string, keys []string) (map[string]bool, error)
-	// AdoptedByOthers returns those of a mapping's keys that have a row in another adopted cache. It may be nil.
+	// AdoptedByOthers returns those of a mapping's keys that have a row in another adopted cache.
 	AdoptedByOthers func(ctx context.Context, mapping string, keys []string) ([]string, error)
-	// Holds reports whether a cache must leave its keys alone for now. It is called within Log.View, and may be nil.
+	// Holds reports whether a cache must leave its keys alone for now. It is called within Log.View.
 	Holds func(fsm.Mapping) bool
-	// Deleted is called after keys of a target were deleted without an event. It may be nil.
+	// Deleted is called after keys of a target were deleted without an event.
 	Deleted func(target string)
-
-	// Shards reads the rows of sharded mappings. If it is nil, their source counts as missing.
-	Shards *shard.Reader
-
-	// BinlogRelays replaces Relays for the mappings that follow the binary log. It may be nil.
-	BinlogRelays Relays
-
-	// RenewsExpiry makes the first repair of a changed mapping give each key the mapping's expiry.
-	RenewsExpiry bool
-	// Found is told of the differences that spot checks have confirmed, and decides on their repair. If it is nil, the task
-	// repairs them by the same rules as a node.
+	// Found is told of the differences that spot checks have confirmed, and decides on their repair.
 	Found func(ctx context.Context, mapping string, found spot.Found) (spot.Remedy, error)
-	// Damaged is called before such a task repairs a cache, so that the cause is looked for. It may be nil.
-	Damaged func(ctx context.Context, mapping string)
-	// DeliverRead fills keys without events if it can, and returns the other rows: see outbox.Task.DeliverRead. It may be nil.
+	// DeliverRead fills keys without events if it can, and returns the other rows: see outbox.Task.DeliverRead.
 	DeliverRead func(ctx context.Context, read mapping.Read, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
-	// Deliver is used if DeliverRead is nil: see outbox.Task.DeliverNow. It may be nil.
-	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
 }
 
 // Task runs the reconciliations of the replicated state while its node leads.
@@ -99,17 +79,10 @@ func New(config Config, parts Parts) (*Task, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
 	}
-	if parts.Log == nil || parts.Acknowledged == nil || parts.Logger == nil {
-		return nil, fmt.Errorf("%w: log, acknowledgements and logger are needed", ErrConfig)
-	}
-	if parts.Mappings == nil {
-		parts.Mappings = &mapping.Cache{}
-	}
-	if parts.Clock == nil {
-		parts.Clock = time.Now
-	}
-	return &Task{config: config, Parts: withLegacyFeatures(parts), shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
-		gauge:    &gauge{config: config, log: parts.Log, isSaturated: parts.IsSaturated, latencies: map[string][]latencyReading{}},
+
+	isSaturated := func(ctx context.Context, target string) bool { return parts.Targets[target].IsSaturated(ctx) }
+	return &Task{config: config, Parts: parts, shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
+		gauge:    &gauge{config: config, log: parts.Log, isSaturated: isSaturated, latencies: map[string][]latencyReading{}},
 		relapses: map[uint64]*compare.Relapses{}, memories: map[uint64]*recollection{},
 		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
 }
@@ -286,14 +259,10 @@ func (t *Task) running() []fsm.Reconciliation {
 	return out
 }
 
-// sourceOf returns nil if this node cannot read the rows of a mapping. The splitter may be nil anyway.
-func (p Parts) sourceOf(m fsm.Mapping) (Source, mysql.Splitter) {
-	switch {
-	case !m.Sharded():
-		return p.Sources[m.Source], p.Splitters[m.Source]
-	case p.Shards == nil:
-		return nil, nil
+// sourceOf returns nil if this node cannot read the rows of a mapping.
+func (p Parts) sourceOf(m fsm.Mapping) Source {
+	if m.Sharded() {
+		return p.Shards.Tables(m.Name)
 	}
-	tables := p.Shards.Tables(m.Name)
-	return tables, tables
+	return p.Sources[m.Source]
 }

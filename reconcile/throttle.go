@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/pause"
 )
 
@@ -53,7 +54,7 @@ func (p *reconciliation) admit(ctx context.Context) error {
 
 // backlogOf returns the pending events between a mapping's source and target. Those that wait for another
 // server, or for a changed table, are no load on these two.
-func backlogOf(log Log, mapping string) (n int) {
+func backlogOf(log leader.Log, mapping string) (n int) {
 	log.View(func(s *fsm.State) {
 		own, _ := s.Mapping(mapping)
 		s.Mappings("", func(m fsm.Mapping) bool {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/reconcile/schedule"
 )
 
@@ -21,7 +22,7 @@ type plannedWindow struct {
 // open reports whether the reconciliation has a window, and whether it is open. Only a scheduled reconciliation has
 // one. If the schedule was deleted or cannot be read any more, there is no window either, so that the reconciliation
 // can end.
-func (w windows) open(log Log, p fsm.Reconciliation, now time.Time) (windowed, open bool) {
+func (w windows) open(log leader.Log, p fsm.Reconciliation, now time.Time) (windowed, open bool) {
 	if p.Slot == 0 {
 		return false, true
 	}

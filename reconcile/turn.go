@@ -114,7 +114,7 @@ func (s limitedSource) EstimateRows(ctx context.Context, m *mapping.Mapping, par
 	return rows, err
 }
 
-// limitedTarget is a target whose reads of values are limited.
+// limitedTarget is a target whose reads of values and of its memory are limited, because each takes a connection.
 type limitedTarget struct {
 	Target
 	limit readLimit
@@ -128,15 +128,9 @@ func (t limitedTarget) Read(ctx context.Context, requests []rediscache.KeyReques
 	return values, err
 }
 
-// limitedMeasure is a target whose questions about its memory are limited, because each takes a connection.
-type limitedMeasure struct {
-	target rediscache.Measurable
-	limit  readLimit
-}
-
-func (m limitedMeasure) Identity(ctx context.Context) (identity rediscache.Identity, err error) {
-	err = m.limit.run(ctx, func() error {
-		identity, err = m.target.Identity(ctx)
+func (t limitedTarget) Identity(ctx context.Context) (identity rediscache.Identity, err error) {
+	err = t.limit.run(ctx, func() error {
+		identity, err = t.Target.Identity(ctx)
 		return err
 	})
 	return identity, err

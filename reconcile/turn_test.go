@@ -88,7 +88,8 @@ func TestGauge_LoadThatLastsBecomesUsualForANewLeaderToo(t *testing.T) {
 
 func TestGauge_DistanceIsNotLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := &gauge{config: Default(), log: newTestLog(), latencies: map[string][]latencyReading{}}
+		g := &gauge{config: Default(), log: newTestLog(), latencies: map[string][]latencyReading{},
+			isSaturated: func(context.Context, string) bool { return false }}
 		expect := func(ms time.Duration, want string) {
 			t.Helper()
 			source := &hookedSource{threads: func() int { return 1 }}

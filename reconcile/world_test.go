@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"slices"
 	"strconv"
@@ -19,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
@@ -263,8 +263,11 @@ func (w *world) ref(i int) fsm.RowRef {
 
 func (w *world) task(change func(*Parts)) *Task {
 	w.t.Helper()
-	parts := Parts{Log: w.log, Acknowledged: w.memory, Logger: slog.New(slog.DiscardHandler),
-		Sources: map[string]Source{"shop": w.source}, Targets: map[string]Target{"cache": w.target}}
+	parts := WithoutCluster(w.log, map[string]Source{"shop": w.source}, map[string]Target{"cache": w.target})
+	parts.Acknowledged = w.memory
+	repairer := &health.Repairer{Log: w.log, Logger: parts.Logger, Policy: health.DefaultPolicy(),
+		Observe: func(*health.Facts) {}, CheckTable: func(context.Context, string) {}}
+	parts.Found = repairer.RepairSpotted
 	if change != nil {
 		change(&parts)
 	}
@@ -303,6 +306,13 @@ func (w *world) lead(task *Task) (resign func()) {
 func (w *world) start(mode fsm.ReconciliationMode, limit, confirmMs uint64) uint64 {
 	w.t.Helper()
 	return w.log.Must(w.t, fsm.StartReconciliation{Mapping: "orders", ReconciliationOptions: fsm.ReconciliationOptions{Mode: mode, Cap: limit, ConfirmMs: confirmMs}}).Reconciliation.ID
+}
+
+// compared logs a clean comparison of the whole table. Before one, a repair also renews the expiry of each key.
+func (w *world) compared(rows int) {
+	id := w.start(fsm.ReconciliationDryRun, 0, 0)
+	w.log.Must(w.t, fsm.CheckpointReconciliation{ID: id, Cursor: `["0"]`, Counts: fsm.ReconciliationCounts{Rows: uint64(rows)}})
+	w.log.Must(w.t, fsm.FinishReconciliation{ID: id, Keep: true})
 }
 
 // begin starts a reconciliation with any options.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"os/signal"
 	"slices"
@@ -19,7 +18,6 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/address"
-	staleness "github.com/quiescehq/quiesce/internal/cache/survey"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/mysql"
@@ -376,10 +374,9 @@ func (c *cli) runOnce(parent context.Context, p *onceServers, options fsm.Reconc
 	config := reconcile.Default()
 	config.Patience = oncePatience
 	config.AboveUsualLatency = true
-	task, err := reconcile.New(config, reconcile.Parts{Log: log, Sources: map[string]reconcile.Source{p.spec.Source: p.source},
-		Targets: map[string]reconcile.Target{p.spec.Target: p.target}, Sweepers: map[string]reconcile.Sweeper{p.spec.Target: p.target},
-		IsSaturated:  func(ctx context.Context, _ string) bool { return p.target.IsSaturated(ctx) },
-		Acknowledged: staleness.NoDeliveries{}, Forms: p.forms, Exact: p.forms == nil, Logger: slog.New(slog.DiscardHandler)})
+	parts := reconcile.WithoutCluster(log, map[string]reconcile.Source{p.spec.Source: p.source}, map[string]reconcile.Target{p.spec.Target: p.target})
+	parts.Forms, parts.Exact = p.forms, p.forms == nil
+	task, err := reconcile.New(config, parts)
 	if err != nil {
 		return reconciliationReport{}, err
 	}

@@ -10,22 +10,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/leader"
 )
-
-// Log is the part of the replicated log that the task uses.
-type Log interface {
-	// View runs f over the state under a read lock.
-	View(f func(*fsm.State))
-	// Now returns the cluster time in milliseconds.
-	Now() uint64
-	// ClusterID is the id of the cluster.
-	ClusterID() string
-}
 
 // Task sends notices to the hooks while this node leads.
 type Task struct {
 	cfg    Config
-	log    Log
+	log    leader.Log
 	caches Caches
 	node   string
 	logger *slog.Logger
@@ -33,7 +24,7 @@ type Task struct {
 }
 
 // New checks the configuration; the error wraps [ErrConfig].
-func New(cfg Config, log Log, caches Caches, node string, logger *slog.Logger) (*Task, error) {
+func New(cfg Config, log leader.Log, caches Caches, node string, logger *slog.Logger) (*Task, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}

@@ -89,15 +89,6 @@ func (p position) String() string {
 	return p.kind + " " + p.set()
 }
 
-// WithoutAnchor returns a position with only its GTIDs. It returns a position in a file as it is.
-func WithoutAnchor(text string) string {
-	if strings.HasPrefix(text, kindFile+" ") {
-		return text
-	}
-	gtids, _, _ := strings.Cut(text, anchorWord)
-	return gtids
-}
-
 // set returns the GTIDs as the server writes them.
 func (p position) set() string {
 	if p.kind == kindGTID {

@@ -9,22 +9,21 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 )
 
-// Store reads and changes the replicated state. Its methods may be called from any goroutine.
-type Store interface {
+// Log is the replicated log as a task sees it. Its methods may be called from any goroutine.
+type Log interface {
 	// Propose writes the operations into one log entry and returns their results. After an error the outcome may be unknown.
 	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
 	// View runs f over the state under a read lock. f must not block, must not keep the state, and must not call the log.
 	View(f func(*fsm.State))
-}
-
-// Log is the replicated log as a task sees it.
-type Log interface {
-	Store
-	// Watch returns a channel that receives after the table has changed. Several changes may cause one wake-up. The caller
-	// must call stop.
+	// Watch returns a channel that receives after the table has changed or, if key is not "", after that row has. Several
+	// changes may cause one wake-up. The caller must call stop.
 	Watch(table, key string) (wake <-chan struct{}, stop func())
 	// Now returns the leader's cluster time in milliseconds.
 	Now() uint64
+	// ClusterID returns the id of the cluster.
+	ClusterID() string
+	// Level returns the level up to which commands can be logged: see package feature. It must not be called within View.
+	Level() int
 }
 
 // Errors of a proposal. After any error that does not wrap ErrNotApplied, the outcome is unknown.
@@ -38,7 +37,7 @@ var (
 var errSilent = errors.New("the log did not answer in time")
 
 // Propose writes commands into one entry, and waits for at most the given time. A refusal is a result, not an error.
-func Propose(ctx context.Context, log Store, within time.Duration, commands ...fsm.Command) ([]fsm.Result, error) {
+func Propose(ctx context.Context, log Log, within time.Duration, commands ...fsm.Command) ([]fsm.Result, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, within, errSilent)
 	defer cancel()
 	ops := make([]fsm.Op, len(commands))

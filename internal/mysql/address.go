@@ -129,8 +129,3 @@ func (o *OutboxSource) Reconnect() { o.source.Reconnect() }
 
 // Ping is [Source.Ping] for the outbox account.
 func (o *OutboxSource) Ping(ctx context.Context) error { return o.source.Ping(ctx) }
-
-// Watchable is a source that can check where its address leads. [Source] implements it.
-type Watchable interface {
-	FollowAddress(ctx context.Context) (moved bool, err error)
-}

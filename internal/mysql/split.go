@@ -202,8 +202,3 @@ func middleTexts(low, high []rune) (texts []string) {
 	}
 	return append(texts, string(high[:at+1]))
 }
-
-// Splitter can divide a table. [Source] implements it.
-type Splitter interface {
-	Split(ctx context.Context, m *mapping.Mapping, part Part) (at []string, err error)
-}

@@ -16,11 +16,6 @@ type Window struct {
 	Limit int
 }
 
-// WindowReader reads several places of a table at once. [Source] implements it.
-type WindowReader interface {
-	ReadWindows(ctx context.Context, m *mapping.Mapping, windows []Window) ([]Chunk, error)
-}
-
 // ReadWindows is [Source.ReadPart] for several windows in one statement. It returns no chunks if that is not possible, as for documents or
 // large rows. The caller then reads each window by itself.
 func (s *Source) ReadWindows(ctx context.Context, m *mapping.Mapping, windows []Window) (chunks []Chunk, err error) {

@@ -39,8 +39,11 @@ type backupSource interface {
 	writeBackup(io.Writer) error
 }
 
+// ownState is the replica as a backupSource.
+type ownState struct{ *replica.Replica }
+
 // writeBackup writes the state of this node. While the node is ready, that is at most moments behind the leader's.
-func (l taskLog) writeBackup(w io.Writer) error {
+func (l ownState) writeBackup(w io.Writer) error {
 	b, err := l.StaleBackup()
 	if err != nil {
 		return err

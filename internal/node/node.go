@@ -16,7 +16,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/overload"
@@ -78,7 +77,7 @@ func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)
 	if n.replica, err = replica.Open(n.replicaConfig(fatal)); err != nil {
 		return nil, err
 	}
-	if err = first.openTasks(taskLog{n.replica}, n.prober, log); err != nil {
+	if err = first.openTasks(n.replica, n.prober, log); err != nil {
 		return nil, err
 	}
 	n.assign(first)
@@ -120,8 +119,8 @@ const requestsEndWithin = 2 * time.Second
 
 // openEdge opens the HTTP API, and the files that the node writes.
 func (n *Node) openEdge() (err error) {
-	n.backups.source = taskLog{n.replica}
-	collectors := []prometheus.Collector{&n.present, n.backups, logSinkOf(n.log).metric()}
+	n.backups.source = ownState{n.replica}
+	collectors := []prometheus.Collector{&n.present, prometheus.CollectorFunc(n.collectLog), n.backups, logSinkOf(n.log).metric()}
 	if n.cfg.AuditFile != "" {
 		if n.audit, err = openAuditFile(n.cfg.AuditFile, n.log); err != nil {
 			return config.UsageError{Err: err}
@@ -131,26 +130,14 @@ func (n *Node) openEdge() (err error) {
 	p := &n.present
 	n.edge, err = httpapi.New(httpapi.Config{
 		Access: n.security.access(n.cfg), Dial: n.security.dialer(true), TLS: !n.security.open(),
-		Node: n.cfg.NodeID, Version: n.version, Replica: httpapi.Over(n.replica, !n.security.open()), Backups: httpapi.OverBackups(n.replica),
+		Node: n.cfg.NodeID, Version: n.version, Replica: n.replica, Status: n.status, Backups: httpapi.OverBackups(n.replica),
 		Mappings: p, Servers: p, Outbox: p, Transactions: p, Relays: p, Reconciliations: p, Caches: p, Collectors: collectors, Log: n.log, Page: n.page(),
-		LacksFences: p.lacksFences,
-		ConfigFile:  n.cfg.File,
-		Overload:    n.overload,
-		DrainMax:    requestsEndWithin,
-		OtherServer: func(kind, name string) []string { return n.prober.OtherServer(reach.Server{Kind: kind, Name: name}) },
+		ConfigFile: n.cfg.File,
+		Overload:   n.overload,
+		DrainMax:   requestsEndWithin,
 	})
 	return err
 }
-
-// taskLog is the replica with the methods that the leader's tasks need.
-type taskLog struct{ *replica.Replica }
-
-func (l taskLog) Watch(table, key string) (wake <-chan struct{}, stop func()) {
-	w := l.Replica.Watch(table, key)
-	return w.C, w.Close
-}
-
-func (l taskLog) View(f func(*fsm.State)) { l.Replica.View(f) }
 
 // Run serves until ctx ends. Then it stops in this order: it becomes not ready, leaves the cluster while it still
 // serves and forwards requests, ends requests, and closes the listener, raft, the transport and the stores.
@@ -176,9 +163,9 @@ func (n *Node) Run(ctx context.Context) error {
 		group.Go(func() error { return n.security.file.Run(edgeCtx) })
 	}
 	if n.audit != nil {
-		changes := n.replica.Watch("audit", "")
-		defer changes.Close()
-		group.Go(func() error { return n.audit.run(replicaCtx, changes.C, n.edge.AuditSince) })
+		changes, stop := n.replica.Watch("audit", "")
+		defer stop()
+		group.Go(func() error { return n.audit.run(replicaCtx, changes, n.edge.AuditSince) })
 	}
 	group.Go(func() error {
 		defer stopReplica()

@@ -17,6 +17,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/address"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/reach"
 )
 
 // present is the work that is in force. It implements the API's ports and prometheus.Collector by passing each call on,
@@ -77,7 +78,8 @@ func (p *present) Check(ctx context.Context, name string, spec []byte) (httpapi.
 		}
 		return w.mappings.Check(ctx, name, spec)
 	})
-	return httpapi.Checked(checked), err
+	return httpapi.Checked{Spec: checked.Spec, Source: checked.Source, Sources: checked.Sources, Target: checked.Target, Table: checked.Table,
+		Columns: checked.Columns, Succession: checked.Succession, MinLevel: checked.MinLevel}, err
 }
 
 func (p *present) Inspect(ctx context.Context, name string, spec []byte) (api.MappingCheck, error) {
@@ -133,6 +135,10 @@ func (p *present) Target(ctx context.Context, name string) (api.Server, bool) {
 	return w.servers.Target(ctx, name)
 }
 
+func (p *present) OtherServer(kind, name string) []string {
+	return p.Load().prober.OtherServer(reach.Server{Kind: kind, Name: name})
+}
+
 func (p *present) KillTransaction(ctx context.Context, id, reason string) (api.KillVerdict, error) {
 	w := p.use()
 	defer w.done()
@@ -152,8 +158,8 @@ func (p *present) KeepGuards(mapping string) { p.Load().outbox.task.KeepGuards(m
 
 func (p *present) Relays() []api.Relay       { return p.Load().relays.Relays() }
 func (p *present) Captures() []api.Capture   { return p.Load().readers.captures() }
-func (p *present) Serves(source string) bool { return p.Load().relays.Serves(source) }
-func (p *present) Nudge(source string) bool  { return p.Load().relays.Nudge(source) }
+func (p *present) Serves(source string) bool { return p.Load().relays.task.Serves(source) }
+func (p *present) Nudge(source string) bool  { return p.Load().relays.task.Nudge(source) }
 
 func (p *present) Progress() []httpapi.ReconciliationProgress {
 	return p.Load().reconciliations.Progress()
@@ -163,20 +169,17 @@ func (p *present) Agreement() []httpapi.Agreement { return p.Load().reconciliati
 
 func (p *present) Status(mapping string) []api.Cache { return p.Load().caches.Status(mapping) }
 
-// History implements the optional part of httpapi.Caches.
 func (p *present) History(mapping string) []api.CacheSample { return p.Load().caches.History(mapping) }
 
 func (p *present) Wait(ctx context.Context, mapping string, moment time.Time) bool {
 	return p.Load().caches.Wait(ctx, mapping, moment)
 }
 
-// Barrier implements an optional part of httpapi.Caches.
 func (p *present) Barrier(ctx context.Context, caches []string) (api.BarrierResult, bool) {
 	return p.Load().caches.Barrier(ctx, caches)
 }
 
-// PublishesWatermarks implements an optional part of httpapi.Caches.
-func (p *present) PublishesWatermarks() bool { return p.Load().caches.Publishes() }
+func (p *present) PublishesWatermarks() bool { return true }
 
 // Describe describes nothing, because another configuration may have other metrics.
 func (p *present) Describe(chan<- *prometheus.Desc) {}

@@ -3,21 +3,16 @@ package node
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/httpapi"
-	"github.com/quiescehq/quiesce/internal/cache/catalog"
-	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/replica"
-	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/capture"
 	"github.com/quiescehq/quiesce/outbox/relay"
 )
@@ -30,34 +25,32 @@ type readers struct {
 	jointMarks
 }
 
-func openReaders(cfg config.Config, servers *servers, log taskLog, mappings catalog.Mappings, tables *catalog.TableChecks,
-	delivery *outbox.Task, progress chan<- struct{}, incidents *incident.Board, noteUnkeyed func(string, mapping.UnkeyedRow),
-	logger *slog.Logger) (*readers, error) {
-	binlogs, err := openBinlogs(servers)
+// openReaders builds the readers of binary logs and outbox tables. If a later step fails, [work.close] closes them.
+func (w *wiring) openReaders() error {
+	binlogs, err := openBinlogs(w.servers)
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	readsRows := map[string]bool{}
-	for name, source := range cfg.Sources {
-		readsRows[name] = source.Binlog.ReadRows
-	}
-	captures, err := capture.New(capture.Default(), capture.Parts{Log: log, Sources: binlogs, Tables: tables.Look, Logger: logger,
-		Deliver: delivery.DeliverNow, DeliverImages: delivery.DeliverImages, Remove: delivery.RemoveNow, NoteUnkeyed: noteUnkeyed,
-		ReadsRows: readsRows, Level: log.Level, Shards: servers.shards, Progress: progress, Incidents: incidents})
+	noteUnkeyed := func(name string, row mapping.UnkeyedRow) { w.caches.NoteUnkeyed(name, row) }
+	readsRows := each(w.servers.cfg.Sources, func(source config.SourceConfig) bool { return source.Binlog.ReadRows })
+	captures, err := capture.New(capture.Default(), capture.Parts{Log: w.log, Sources: binlogs, Tables: w.tableChecks.Look, Logger: w.logger,
+		Deliver: w.delivery.DeliverNow, DeliverImages: w.delivery.DeliverImages, Remove: w.delivery.RemoveNow, NoteUnkeyed: noteUnkeyed,
+		ReadsRows: readsRows, Shards: w.servers.shards, Progress: w.progress, Incidents: w.incidents})
 	if err != nil {
-		return nil, errors.Join(err, closeBinlogs(binlogs))
+		return errors.Join(err, closeBinlogs(binlogs))
 	}
 
-	relays, err := relay.New(cfg.Relay(), relay.Parts{Log: log, Mapper: rowMapper{mappings.Keys, tables.Changed}, NoteUnkeyed: noteUnkeyed,
-		Sources: servers.relayServers(), Logger: logger, Unused: captures.CapturesAll, Level: log.Level, Progress: progress, Incidents: incidents})
+	relays, err := relay.New(w.servers.cfg.Relay(), relay.Parts{Log: w.log, Mapper: rowMapper{w.mappings.Keys, w.tableChecks.Changed},
+		Sources: each(w.servers.outboxes, func(s *mysql.OutboxSource) relay.Source { return s }), Logger: w.logger,
+		NoteUnkeyed: noteUnkeyed, Unused: captures.CapturesAll, Progress: w.progress, Incidents: w.incidents})
 	if err != nil {
-		return nil, errors.Join(err, closeBinlogs(binlogs))
+		return errors.Join(err, closeBinlogs(binlogs))
 	}
 
-	r := &readers{relays: relays, capture: captures, jointMarks: jointMarks{Relay: relays, Capture: captures}}
-	tables.Capture = r
-	return r, nil
+	w.readers = &readers{relays: relays, capture: captures, jointMarks: jointMarks{Relay: relays, Capture: captures}}
+	w.tableChecks.Capture = w.readers
+	return nil
 }
 
 // Close ends the connections of the binlog accounts.
@@ -68,8 +61,6 @@ func (r *readers) tasks() []replica.Task { return []replica.Task{r.relays, r.cap
 func (r *readers) collectors() []prometheus.Collector {
 	return []prometheus.Collector{relayCollector{r.relays}, captureCollector{r.capture}}
 }
-
-func (r *readers) view() httpapi.Relays { return relaysView{r.relays} }
 
 // Nudge makes the source's readers look at once, and reports whether it has any.
 func (r *readers) Nudge(source string) bool {

@@ -42,7 +42,7 @@ func (v reconciliationsView) Agreement() []httpapi.Agreement {
 	return out
 }
 
-// Orphans implements the optional part of httpapi.Reconciliations.
+// Orphans implements httpapi.Reconciliations.
 func (p *present) Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.KeyCursor) (keys []api.Orphan, next fsm.KeyCursor, err error) {
 	w := p.use()
 	defer w.done()

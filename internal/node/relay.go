@@ -28,16 +28,8 @@ func openOutbox(name string, c config.SourceConfig) (*mysql.OutboxSource, error)
 	return source, nil
 }
 
-func (p *servers) relayServers() map[string]relay.Source {
-	sources := map[string]relay.Source{}
-	for name, s := range p.outboxes {
-		sources[name] = s
-	}
-	return sources
-}
-
-// lacksFences reports whether the leader could not check the fences of a source's prepared events.
-func (p *present) lacksFences(ctx context.Context, source string) bool {
+// LacksFences reports whether the leader could not check the fences of a source's prepared events.
+func (p *present) LacksFences(ctx context.Context, source string) bool {
 	w := p.use()
 	defer w.done()
 
@@ -69,7 +61,7 @@ func (m rowMapper) Keys(ctx context.Context, record fsm.Mapping, row relay.Keys)
 	return keys, refusal
 }
 
-// relaysView implements httpapi.Relays.
+// relaysView shows the relays as the API does.
 type relaysView struct{ task *relay.Task }
 
 // Relays implements httpapi.Relays.
@@ -87,12 +79,6 @@ func (v relaysView) Relays() []api.Relay {
 	}
 	return out
 }
-
-// Serves implements httpapi.Relays.
-func (v relaysView) Serves(source string) bool { return v.task.Serves(source) }
-
-// Nudge implements httpapi.Relays.
-func (v relaysView) Nudge(source string) bool { return v.task.Nudge(source) }
 
 var (
 	descRelayed      = prometheus.NewDesc("quiesce_relay_rows_total", "Rows of the outbox table that this node has made events of.", []string{"source"}, nil)

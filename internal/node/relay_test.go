@@ -57,7 +57,7 @@ func TestPlaces_RelayOnlyWhereThereIsAnAccount(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n := len(p.relayServers()); n != want {
+		if n := len(p.outboxes); n != want {
 			t.Errorf("%s: %d relays, want %d", outbox, n, want)
 		}
 		if err := p.close(); err != nil {

@@ -95,7 +95,7 @@ func (n *Node) replaceWork(cfg config.Config) (err error) {
 	cfg.NodeID = n.cfg.NodeID
 	next := &work{}
 	if next.servers, err = openServers(cfg); err == nil {
-		err = next.openTasks(taskLog{n.replica}, n.prober, n.log)
+		err = next.openTasks(n.replica, n.prober, n.log)
 	}
 	if err != nil {
 		return errors.Join(err, next.close())
@@ -113,7 +113,7 @@ func (n *Node) replaceWork(cfg config.Config) (err error) {
 }
 
 func (n *Node) assign(w *work) {
-	leadershipTransfer := &reach.Task{Cluster: taskLog{n.replica}, Prober: n.prober, PortWithin: n.replica.PortWithin(),
+	leadershipTransfer := &reach.Task{Cluster: n.replica, Prober: n.prober, PortWithin: n.replica.PortWithin(),
 		Accepted: n.accepted.Load, Logger: n.log}
 	n.replica.Assign(append(w.tasks, leadershipTransfer), w.servers.sourceServers(), w.servers.targetServers())
 }

@@ -23,8 +23,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/outbox"
-	"github.com/quiescehq/quiesce/outbox/failover"
-	"github.com/quiescehq/quiesce/reconcile"
 )
 
 // servers has the sources and targets of this node's configuration. They connect when they are used.
@@ -124,45 +122,8 @@ func (p *servers) targetServers() []fsm.NodeServer {
 	return out
 }
 
-func (p *servers) upstream(ctx context.Context, source string) (mysql.Upstream, error) {
-	return p.sources[source].Upstream(ctx)
-}
-
 func (p *servers) catalogServers() catalog.Servers {
 	return catalog.Servers{Sources: p.sources, Outboxes: p.outboxes, Targets: p.targets, Shards: p.shards}
-}
-
-func (p *servers) outboxServers(compiled *mapping.Cache, level func() int) outbox.Servers {
-	return outbox.Servers{
-		Mappings:    compiled,
-		Level:       level,
-		Shards:      p.shards,
-		Sources:     each(p.sources, func(s *mysql.Source) outbox.Source { return s }),
-		Targets:     each(p.targets, outbox.Redis),
-		FullTargets: each(p.targets, func(t *rediscache.Target) rediscache.Deliverable { return t }),
-	}
-}
-
-// forReconcile adds the servers to the other parts of that task.
-func (p *servers) forReconcile(parts reconcile.Parts) reconcile.Parts {
-	parts.Sources = each(p.sources, func(s *mysql.Source) reconcile.Source { return s })
-	parts.Shards = p.shards
-	parts.Splitters = each(p.sources, func(s *mysql.Source) mysql.Splitter { return s })
-	parts.Targets = each(p.targets, func(t *rediscache.Target) reconcile.Target { return t })
-	parts.Measured = each(p.targets, func(t *rediscache.Target) rediscache.Measurable { return t })
-	parts.IsSaturated = func(ctx context.Context, target string) bool { return p.targets[target].IsSaturated(ctx) }
-	parts.Sweepers = each(p.targets, func(t *rediscache.Target) reconcile.Sweeper { return t })
-	return parts
-}
-
-// forFailover adds the servers to the other parts of that task.
-func (p *servers) forFailover(parts failover.Parts) failover.Parts {
-	parts.Sources = each(p.sources, func(s *mysql.Source) failover.Source { return s })
-	parts.FullSources = each(p.sources, func(s *mysql.Source) mysql.Watchable { return s })
-	parts.Targets = each(p.targets, func(t *rediscache.Target) failover.Target { return t })
-	parts.FullTargets = each(p.targets, func(t *rediscache.Target) rediscache.Watchable { return t })
-	parts.Upstream = p.upstream
-	return parts
 }
 
 // each returns the servers as a task's interface.

@@ -88,7 +88,7 @@ func (s *shop) put(t *testing.T, table string) {
 	}
 	var checked catalog.Checked
 	s.eventually(t, "the mapping fits", func() (string, bool) {
-		checked, err = catalog.NewMappings(s.node.present.Load().servers.catalogServers(), taskLog{s.node.replica}, &mapping.Cache{}, nil).Check(t.Context(), table, raw)
+		checked, err = catalog.NewMappings(s.node.present.Load().servers.catalogServers(), s.node.replica, &mapping.Cache{}, nil).Check(t.Context(), table, raw)
 		return fmt.Sprint(err), err == nil
 	})
 	s.eventually(t, "the mapping is in the log", func() (string, bool) {

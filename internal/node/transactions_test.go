@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/node/config/configtest"
 	"github.com/quiescehq/quiesce/internal/reaper"
+	"github.com/quiescehq/quiesce/internal/solo"
 )
 
 func TestConfig_WatchHasDefaultsAndTakesWhatIsSaid(t *testing.T) {
@@ -50,7 +51,7 @@ func TestTransactions_NodeThatDoesNotLeadShowsAndEndsNothing(t *testing.T) {
 	t.Parallel()
 	p := &servers{}
 	sources, targets := p.drainServers()
-	task, err := reaper.New(reaper.Default(), reaper.Parts{Log: taskLog{}, Sources: sources, Targets: targets, Logger: slog.New(slog.DiscardHandler)})
+	task, err := reaper.New(reaper.Default(), reaper.Parts{Log: solo.New("n1"), Sources: sources, Targets: targets, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

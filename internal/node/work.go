@@ -23,11 +23,13 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/querycache"
 	"github.com/quiescehq/quiesce/internal/cache/repeat"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
-	"github.com/quiescehq/quiesce/internal/feature"
+	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/reach"
 	"github.com/quiescehq/quiesce/internal/reaper"
+	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/replica"
 	"github.com/quiescehq/quiesce/outbox"
 	"github.com/quiescehq/quiesce/outbox/failover"
@@ -46,7 +48,7 @@ type work struct {
 	planner         *cacheplan.Planner
 	outbox          outboxView
 	transactions    httpapi.Transactions
-	relays          httpapi.Relays
+	relays          relaysView
 	reconciliations reconciliationsView
 	caches          *health.Task
 	failovers       *failover.Task
@@ -56,10 +58,11 @@ type work struct {
 	requests sync.RWMutex // shared by the requests that use the servers; see present.use
 }
 
-// wiring holds the leader's tasks while openTasks builds them. Each step uses the results of the steps before it.
+// wiring holds the leader's tasks while openTasks builds them. Each step uses the results of the steps before it. A task that
+// needs a later one gets a function that looks it up, which is not called before all are built.
 type wiring struct {
 	*work
-	log      taskLog
+	log      *replica.Replica
 	logger   *slog.Logger
 	compiled *mapping.Cache
 	progress chan struct{} // delivery and the readers wake the barriers through it
@@ -80,13 +83,14 @@ type wiring struct {
 }
 
 // openTasks builds everything on the servers. It starts nothing.
-func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger) error {
+func (w *work) openTasks(log *replica.Replica, prober *reach.Prober, logger *slog.Logger) error {
 	wire := &wiring{work: w, log: log, logger: logger, compiled: &mapping.Cache{}, progress: make(chan struct{}, 1)}
 	w.prober = prober
 	wire.incidents = &incident.Board{Address: w.servers.address}
 
 	// Write changed rows to Redis, unless another cache has claimed the keys.
 	wire.openClaims()
+	wire.openCatalog()
 	if err := wire.openDelivery(); err != nil {
 		return err
 	}
@@ -97,8 +101,7 @@ func (w *work) openTasks(log taskLog, prober *reach.Prober, logger *slog.Logger)
 	}
 
 	// Learn from MySQL which tables and rows have changed.
-	wire.openCatalog()
-	if err := wire.openCapture(); err != nil {
+	if err := wire.openReaders(); err != nil {
 		return err
 	}
 
@@ -128,30 +131,38 @@ func (w *wiring) openClaims() {
 		target.WriteAs(w.log.ClusterID)
 	}
 
-	w.servers.shards = &shard.Reader{Servers: w.servers.sources, Log: w.log}
+	answered := func(source string) time.Time { return w.failovers.Seen(fsm.ServerSource, source).At }
+	w.servers.shards = &shard.Reader{Servers: w.servers.sources, Log: w.log, Answered: answered}
 	w.claims = &claim.Keeper{
-		Shards:    w.servers.shards,
-		Log:       w.log,
-		Logger:    w.logger,
-		ClusterID: w.log.ClusterID,
-		Mappings:  w.compiled,
-		Sources:   w.servers.sources,
-		Targets:   w.servers.targets,
+		Shards:   w.servers.shards,
+		Log:      w.log,
+		Logger:   w.logger,
+		Mappings: w.compiled,
+		Sources:  w.servers.sources,
+		Targets:  w.servers.targets,
 	}
 }
 
 func (w *wiring) openDelivery() (err error) {
-	parts := w.servers.outboxServers(w.compiled, w.log.Level)
-	parts.Leads = w.log.Read
-	parts.Holds = w.claims.Holds
-	parts.Incidents = w.incidents
-
 	// No row names the keys of a query cache, so delivery invalidates them by prefix.
 	w.queryCaches = querycache.New(w.log, w.servers.targets, w.logger)
-	parts.ClearPrefixes = w.queryCaches.Clear
-	parts.ClearedPrefixes = w.queryCaches.Cleared
 
-	w.delivery, err = outbox.New(outbox.Default(), w.log, parts, w.logger)
+	w.delivery, err = outbox.New(outbox.Default(), outbox.Parts{
+		Log:             w.log,
+		Logger:          w.logger,
+		Sources:         each(w.servers.sources, func(s *mysql.Source) outbox.Source { return s }),
+		Targets:         each(w.servers.targets, outbox.Redis),
+		Shards:          w.servers.shards,
+		Mappings:        w.compiled,
+		Incidents:       w.incidents,
+		Progress:        w.progress,
+		Leads:           w.log.Read,
+		Holds:           w.claims.Holds,
+		Tables:          w.tableChecks.Look,
+		Begun:           func(events []fsm.Event) { w.reconciler.Offer(events) },
+		ClearPrefixes:   w.queryCaches.Clear,
+		ClearedPrefixes: w.queryCaches.Cleared,
+	})
 	return err
 }
 
@@ -170,23 +181,16 @@ func (w *wiring) openReaper() (err error) {
 
 func (w *wiring) openCatalog() {
 	w.tableChecks = catalog.NewTableChecks(w.servers.catalogServers(), w.log, w.logger)
-	w.delivery.LookAtTables(w.tableChecks.Look)
-
 	w.mappings = catalog.NewMappings(w.servers.catalogServers(), w.log, w.compiled, w.tableChecks)
 	w.mappings.Claims = w.claims
 }
 
-// openCapture builds the readers of binary logs and outbox tables. If a later step fails, [work.close] closes them.
-func (w *wiring) openCapture() (err error) {
-	w.delivery.SignalProgress(w.progress)
-	noteUnkeyed := func(name string, row mapping.UnkeyedRow) { w.caches.NoteUnkeyed(name, row) } // health is built later
-	w.readers, err = openReaders(w.servers.cfg, w.servers, w.log, w.mappings, w.tableChecks, w.delivery, w.progress, w.incidents, noteUnkeyed, w.logger)
-	return err
-}
-
 func (w *wiring) openReconciler() (err error) {
-	w.reconciler, err = reconcile.New(w.servers.cfg.Reconciliations(), w.servers.forReconcile(reconcile.Parts{
+	w.reconciler, err = reconcile.New(w.servers.cfg.Reconciliations(), reconcile.Parts{
 		Log:             w.log,
+		Sources:         each(w.servers.sources, func(s *mysql.Source) reconcile.Source { return s }),
+		Targets:         each(w.servers.targets, func(t *rediscache.Target) reconcile.Target { return t }),
+		Shards:          w.servers.shards,
 		Acknowledged:    w.delivery,
 		Relays:          w.readers,
 		BinlogRelays:    w.readers.forBinlog(),
@@ -194,49 +198,41 @@ func (w *wiring) openReconciler() (err error) {
 		Tables:          w.tableChecks.Look,
 		Logger:          w.logger,
 		Incidents:       w.incidents,
-		RenewsExpiry:    true,
+		Clock:           time.Now,
 		DeliverRead:     w.delivery.DeliverRead,
 		OfOthers:        w.claims.OfOthers,
 		AdoptedByOthers: w.claims.AdoptedByOthers,
 		Holds:           w.claims.Holds,
 		Deleted:         w.delivery.NoteUnlistedWrite,
-	}))
-	if err != nil {
-		return err
-	}
-
-	w.delivery.Tap(w.reconciler.Offer)
-	return nil
+		Found: func(ctx context.Context, mapping string, found spot.Found) (spot.Remedy, error) {
+			return w.caches.Repairs.RepairSpotted(ctx, mapping, found)
+		},
+	})
+	return err
 }
 
 // openCacheAside builds the tasks for caches that applications fill: the delayed second invalidation, and the check that
 // their key templates match keys in Redis.
 func (w *wiring) openCacheAside() {
-	w.repeats = repeat.New(w.log, w.servers.horizons, w.logger)
+	w.repeats = repeat.New(w.log, w.servers.horizons, w.delivery.RemoveAgain, w.logger)
 	w.scout = adopt.NewScout(w.log, w.servers.shards, w.servers.targets, w.compiled)
-	w.repeats.RemoveAgain = w.delivery.RemoveAgain
 }
 
 func (w *wiring) openFailover() (err error) {
 	w.freshness = health.NewOffers(maps.Keys(w.servers.cfg.Targets))
-	w.failovers, err = failover.New(failover.Default(), w.servers.forFailover(failover.Parts{
+	w.failovers, err = failover.New(failover.Default(), failover.Parts{
 		Log:           w.log,
-		Memory:        w.delivery,
-		ClusterID:     w.log.ClusterID,
 		Logger:        w.logger,
-		OnlyWatches:   true, // health starts the repairs
+		Sources:       each(w.servers.sources, func(s *mysql.Source) failover.Source { return s }),
+		Targets:       each(w.servers.targets, func(t *rediscache.Target) failover.Target { return t }),
+		Memory:        w.delivery,
 		Incidents:     w.incidents,
-		CheckWrites:   func(ctx context.Context, target string) error { return w.servers.targets[target].CheckWrites(ctx) },
+		Offers:        w.freshness,
+		Leads:         w.log.Read,
 		SourceMoved:   w.sourceMoved,
 		CapturedSince: w.readers.capture.HasSeenSince,
-		Publisher:     failover.Publisher{Targets: w.servers.targets, Offers: w.freshness, Leads: w.log.Read},
-	}))
-	if err != nil {
-		return err
-	}
-
-	w.servers.shards.Answered = func(source string) time.Time { return w.failovers.Seen(fsm.ServerSource, source).At }
-	return nil
+	})
+	return err
 }
 
 func (w *wiring) openHealth() {
@@ -262,14 +258,10 @@ func (w *wiring) openHealth() {
 		Rows:       func(m fsm.Mapping) health.Rows { return w.rowsOf(m, w.delivery.Share(m.Name)) },
 		Progress:   w.progress,
 		Offers:     w.freshness,
-		Publishes:  func() bool { return w.log.LevelInUse() >= feature.Level6 },
 		Blocked:    func(mapping string) string { return w.delivery.Share(mapping).Blocked },
 
 		OutboxIncident: w.incidents.OfOutbox,
 	})
-
-	// The two tasks need each other, so openReconciler could not set this.
-	w.reconciler.Found = w.caches.Repairs.RepairSpotted
 }
 
 func (w *wiring) openAlerts() (err error) {
@@ -292,7 +284,7 @@ func (w *wiring) exposeToAPI() {
 
 	w.outbox = outboxView{w.delivery}
 	w.transactions = transactionsView{w.reaper}
-	w.relays = w.readers.view()
+	w.relays = relaysView{w.readers.relays}
 	w.reconciliations = reconciliationsView{w.reconciler}
 
 	w.planner = &cacheplan.Planner{

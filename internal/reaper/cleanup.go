@@ -219,7 +219,7 @@ func (c *cleanup) attempt(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", errTarget, err)
 	}
 	defer sweep.Close()
-	if hasRead := c.task.HasReadClaims; hasRead != nil && !hasRead(c.at.Target) {
+	if !c.task.HasReadClaims(c.at.Target) {
 		return fmt.Errorf("%w: %w", errTarget, errClaimsUnread)
 	}
 	c.enter(sweep.Identity())

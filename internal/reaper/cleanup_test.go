@@ -47,7 +47,7 @@ func (c *cache) dial(addr string) *rediscache.Target {
 
 func (c *cache) task(target Target) *Task {
 	c.Helper()
-	task, err := New(c.config, Parts{Log: c.log, Targets: map[string]Target{"cache": target}, Logger: slog.New(slog.DiscardHandler)})
+	task, err := New(c.config, unclaimed(Parts{Log: c.log, Targets: map[string]Target{"cache": target}, Logger: slog.New(slog.DiscardHandler)}))
 	if err != nil {
 		c.Fatal(err)
 	}

@@ -63,9 +63,7 @@ func (c *cleanup) removable(ctx context.Context, sweep Sweep, keys []string) ([]
 
 	matched := len(keys)
 	keys = slices.DeleteFunc(keys, func(key string) bool { return anyParses(living, key) })
-	if claimed := c.task.ClaimedElsewhere; claimed != nil {
-		keys = slices.DeleteFunc(keys, func(key string) bool { return claimed(c.at.Target, key) })
-	}
+	keys = slices.DeleteFunc(keys, func(key string) bool { return c.task.ClaimedElsewhere(c.at.Target, key) })
 	c.at.Spared += uint64(matched - len(keys))
 	return keys, nil
 }

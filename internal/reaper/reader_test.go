@@ -81,7 +81,7 @@ func watcherOf(t *testing.T, log testLog, reader Reader, change func(*Config, *W
 	if change != nil {
 		change(&config, &watch)
 	}
-	task, err := New(config, Parts{Log: log, Sources: map[string]Source{source: {Reader: reader, Watch: watch}}, Logger: slog.New(slog.NewTextHandler(out, nil))})
+	task, err := New(config, unclaimed(Parts{Log: log, Sources: map[string]Source{source: {Reader: reader, Watch: watch}}, Logger: slog.New(slog.NewTextHandler(out, nil))}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func TestWatch_SourceThatIsDownIsNotAskedMoreOftenBecauseManyWait(t *testing.T) 
 	config := Default()
 	config.RetryMin, config.RetryMax = time.Hour, time.Hour
 	reader := &timedReader{Reader: &dead{}}
-	task, err := New(config, Parts{Log: newTestLog(), Sources: map[string]Source{source: {Reader: reader, Watch: DefaultWatch()}}, Logger: slog.New(slog.DiscardHandler)})
+	task, err := New(config, unclaimed(Parts{Log: newTestLog(), Sources: map[string]Source{source: {Reader: reader, Watch: DefaultWatch()}}, Logger: slog.New(slog.DiscardHandler)}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -317,7 +317,7 @@ func TestConfig_RefusesWhatCannotWork(t *testing.T) {
 	} {
 		config, watch := Default(), DefaultWatch()
 		change(&config, &watch)
-		if _, err := New(config, Parts{Log: newTestLog(), Logger: slog.New(slog.DiscardHandler), Sources: map[string]Source{source: {Reader: &scripted{}, Watch: watch}}}); err == nil {
+		if _, err := New(config, unclaimed(Parts{Log: newTestLog(), Logger: slog.New(slog.DiscardHandler), Sources: map[string]Source{source: {Reader: &scripted{}, Watch: watch}}})); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}

@@ -30,9 +30,8 @@ type Parts struct {
 	Logger  *slog.Logger
 
 	// ClaimedElsewhere reports whether a key belongs to a cache of another cluster or target, so that no cleanup removes it.
-	// It may be nil.
 	ClaimedElsewhere func(target, key string) bool
-	// HasReadClaims reports whether ClaimedElsewhere knows the claims of a target. Cleanups wait for that. It may be nil.
+	// HasReadClaims reports whether ClaimedElsewhere knows the claims of a target. Cleanups wait for that.
 	HasReadClaims func(target string) bool
 }
 
@@ -52,9 +51,6 @@ type Task struct {
 func New(config Config, parts Parts) (*Task, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
-	}
-	if parts.Log == nil || parts.Logger == nil {
-		return nil, fmt.Errorf("%w: log and logger are needed", ErrConfig)
 	}
 	t := &Task{config: config, Parts: parts, killed: map[string]*atomic.Uint64{}}
 	for name, source := range parts.Sources {

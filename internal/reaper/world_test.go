@@ -125,7 +125,7 @@ func (w *world) task(dsn string) *Task {
 	for name, s := range w.more {
 		sources[name] = s
 	}
-	task, err := New(w.config, Parts{Log: w.log, Sources: sources, Logger: slog.New(slog.NewTextHandler(w.lines, nil))})
+	task, err := New(w.config, unclaimed(Parts{Log: w.log, Sources: sources, Logger: slog.New(slog.NewTextHandler(w.lines, nil))}))
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -211,4 +211,11 @@ func (l *lines) count(part string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Count(l.text.String(), part)
+}
+
+// unclaimed completes some parts for targets in which no other cache has claimed keys.
+func unclaimed(parts Parts) Parts {
+	parts.ClaimedElsewhere = func(string, string) bool { return false }
+	parts.HasReadClaims = func(string) bool { return true }
+	return parts
 }

@@ -15,12 +15,12 @@ func TestLeaderTopic_WakesEveryNodeUntilItKnowsTheNewLeader(t *testing.T) {
 	former := c.leader()
 	known := make(chan string, len(c.nodes))
 	for _, n := range c.nodes {
-		w := n.Watch(replica.LeaderTopic, "")
-		defer w.Close()
+		wake, stop := n.Watch(replica.LeaderTopic, "")
+		defer stop()
 		go func() {
 			for {
 				select {
-				case <-w.C:
+				case <-wake:
 				case <-t.Context().Done():
 					return
 				}

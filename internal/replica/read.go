@@ -31,8 +31,11 @@ func (r *Replica) View(f func(s *fsm.State)) {
 	r.machine.view(func(s *fsm.State, _ uint64) { f(s) })
 }
 
-// Watch returns a watch for changes of a table or, if key is not "", of one row. The caller must close it.
-func (r *Replica) Watch(table, key string) *Watch { return r.machine.watches.add(table, key) }
+// Watch returns a channel that receives after a table has changed or, if key is not "", one row. The caller must call stop.
+func (r *Replica) Watch(table, key string) (wake <-chan struct{}, stop func()) {
+	w := r.machine.watches.add(table, key)
+	return w.C, w.Close
+}
 
 // round joins the next leadership round.
 func (l *leadership) round(ctx context.Context) error {

@@ -46,6 +46,9 @@ func begin(node string, at time.Time) *Log {
 // ClusterID returns the same id for every Log.
 func (l *Log) ClusterID() string { return "solo" }
 
+// Level returns the newest level, because there is no other node.
+func (l *Log) Level() int { return fsm.Level }
+
 // Now returns cluster time in milliseconds.
 func (l *Log) Now() uint64 {
 	l.mu.RLock()

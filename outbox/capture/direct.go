@@ -27,8 +27,7 @@ func (s *session) deliver(ctx context.Context, b binlog.Batch) []binlog.Key {
 
 // write is deliver for the caches that Quiesce writes.
 func (s *session) write(ctx context.Context, b binlog.Batch) []binlog.Key {
-	canDeliver := s.task.Deliver != nil || s.takesImages()
-	if !canDeliver || len(b.Keys) == 0 || s.isCrowded() {
+	if len(b.Keys) == 0 || s.isCrowded() {
 		return b.Keys
 	}
 
@@ -82,13 +81,13 @@ func (s *session) positionDue(b binlog.Batch) bool {
 	}
 
 	urgent := b.Urgent || b.Dependencies != nil || s.last.Unfinished // or the next session would read that transaction again
-	return b.Position != s.anchoredPosition && (urgent || time.Since(s.loggedAt) >= every)
+	return b.Position != s.loggedPosition && (urgent || time.Since(s.loggedAt) >= every)
 }
 
 // logDelivered logs the position after rows that were delivered without events, at the end of a session. If that fails, the next
 // session delivers them again.
 func (s *session) logDelivered(ctx context.Context) {
-	if s.delivered && s.last.Position != s.anchoredPosition && ctx.Err() == nil {
+	if s.delivered && s.last.Position != s.loggedPosition && ctx.Err() == nil {
 		_ = s.log(ctx, s.last, nil, nil)
 	}
 }

@@ -64,7 +64,7 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 		}
 
 		query := mysql.ChildQuery{Of: f.of, Parents: f.values, Limit: capacity + 1}
-		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query, s.assignment.keyBytesMax)
+		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query, fsm.VeryLongPKBytesMax)
 		switch {
 		case err != nil: // the fan-out reports it
 			s.lookupsAfter = time.Now().Add(lookupsRest)
@@ -164,8 +164,6 @@ type fanOutWorker struct {
 	name string
 	rule *mapping.Mapping
 
-	keyBytesMax int
-
 	together   int           // how many parents are expected to have no more children than fit into a page
 	last       string        // the parent that has had the last page, so that each gets its turn
 	retryAt    time.Time     // after a failure
@@ -178,7 +176,7 @@ func (s *session) fanOut(ctx context.Context) {
 	var workers []*fanOutWorker
 	for _, name := range slices.Sorted(maps.Keys(s.rules)) {
 		if len(s.rules[name].Parents()) > 0 {
-			workers = append(workers, &fanOutWorker{reader: s.reader, name: name, rule: s.rules[name], keyBytesMax: s.assignment.keyBytesMax,
+			workers = append(workers, &fanOutWorker{reader: s.reader, name: name, rule: s.rules[name],
 				together: parentsPerLookup})
 		}
 	}
@@ -270,7 +268,7 @@ func (f *fanOutWorker) advance(ctx context.Context, due []fsm.FanOut) error {
 	}
 
 	// Deliver before the cursor is logged. In the other order, a leader that dies in between would leave this page of children stale.
-	if f.task.Deliver != nil && len(c.Events) > 0 {
+	if len(c.Events) > 0 {
 		c.Events = f.task.Deliver(ctx, c.Events, 0)
 	}
 
@@ -293,7 +291,7 @@ func (f *fanOutWorker) read(ctx context.Context, due []fsm.FanOut, limit int) ([
 		}
 
 		query.Limit = limit + 1
-		children, err := f.server.Children(ctx, f.name, f.rule, query, f.keyBytesMax)
+		children, err := f.server.Children(ctx, f.name, f.rule, query, fsm.VeryLongPKBytesMax)
 		if err == nil && children.Cursor != nil {
 			f.together = len(pages) / 2
 			continue
@@ -341,7 +339,7 @@ func (f *fanOutWorker) readPage(ctx context.Context, x fsm.FanOut, limit int) (p
 
 	query := mysql.ChildQuery{Of: of, Parents: [][]string{values}, Limit: limit, Paged: true}
 	_ = json.Unmarshal([]byte(x.Cursor), &query.After) // without a cursor, the pass begins
-	children, err := f.server.Children(ctx, f.name, f.rule, query, f.keyBytesMax)
+	children, err := f.server.Children(ctx, f.name, f.rule, query, fsm.VeryLongPKBytesMax)
 
 	page = fsm.FanOutPage{Parent: x.Parent, Token: x.Token, From: x.Cursor}
 	if children.Cursor != nil {

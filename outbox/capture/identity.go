@@ -90,7 +90,7 @@ func tableOf(m fsm.Mapping) mapping.TableName {
 // the log, the tables of a mapping were identified anew, and only later observations count for it.
 func (s *session) checkTables(ctx context.Context, seen observation) error {
 	needs := map[string]binlog.Cause{}
-	otherForm := map[string]binlog.Cause{} // the identity is the same, but stored for another level
+	otherForm := map[string]binlog.Cause{} // the identity is the same, but stored without the digest of the other tables
 	for name, m := range s.assignment.mappings {
 		if !seen.at.After(s.identified[name]) {
 			continue
@@ -98,7 +98,6 @@ func (s *session) checkTables(ctx context.Context, seen observation) error {
 		s.noteFault(seen.created, m)
 
 		was, is := parseIdentity(m.Captured), s.identity(seen.created, m)
-		was.others = cmp.Or(was.others, s.dependencyDigests[name])
 		switch {
 		case was.server != is.server: // each server has created them at other times
 			needs[name] = binlog.Cause{}
@@ -106,10 +105,8 @@ func (s *session) checkTables(ctx context.Context, seen observation) error {
 			needs[name] = binlog.Cause{Text: "table " + m.Table + " was created anew, and the binary log does not show it"}
 		case was.others != "" && was.others != is.others:
 			needs[name] = binlog.Cause{Text: s.othersChanged(name)}
-		case m.Captured != s.storedIdentity(is):
+		case m.Captured != is.String():
 			otherForm[name] = binlog.Cause{}
-		default:
-			s.dependencyDigests[name] = is.others
 		}
 	}
 

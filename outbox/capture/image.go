@@ -14,7 +14,7 @@ import (
 // reaches to there. Then the last image of a row in that batch is at least as new as anything that was read before that time.
 // So a delivery can treat the images like rows that were read at that time.
 
-func (s *session) takesImages() bool { return s.task.DeliverImages != nil && !s.task.ReadsRows[s.name] }
+func (s *session) takesImages() bool { return !s.task.ReadsRows[s.name] }
 
 // deliverImages delivers the rows of a visible batch, and returns those that need events.
 func (s *session) deliverImages(ctx context.Context, b binlog.Batch, rows []fsm.RowRef) (rest []fsm.RowRef) {

@@ -25,7 +25,7 @@ func fitCause(why string) string { return text.Clip(strings.ToValidUTF8(why, "?"
 // anew: the need covers whatever happened to them until now.
 func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify []string) error {
 	rows, parents := splitParents(b.Keys)
-	read := fsm.LogRead{Source: s.name, From: s.loggedPosition, To: s.storedPosition(b.Position)}
+	read := fsm.LogRead{Source: s.name, From: s.loggedPosition, To: b.Position}
 	c := fsm.CaptureChanges{Read: read, Events: s.rows(rows)}
 	if len(parents) > 0 {
 		c.Parents = s.rows(parents)
@@ -47,9 +47,9 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		m := s.assignment.mappings[name]
 		cause := needs[name]
 		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(cause.Text), Dropped: cause.Dropped, Surplus: cause.Surplus,
-			Routine: cause.Cascade || (cause.Deletes && s.approvesDeletions()), KeepsRows: cause.KeepsRows}
+			Routine: cause.Cascade || cause.Deletes, KeepsRows: cause.KeepsRows}
 		if slices.Contains(identify, name) {
-			t.Captured = s.storedIdentity(s.identity(created, m))
+			t.Captured = s.identity(created, m).String()
 			s.identified[name] = time.Now()
 		}
 		c.Tables = append(c.Tables, t)
@@ -66,11 +66,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	s.loggedPosition = c.Read.To
 	s.loggedAt = time.Now()
 	s.delivered = false
-	s.anchoredPosition = b.Position
 	s.removed = removed{}
-	for _, name := range identify {
-		s.dependencyDigests[name] = s.identity(created, s.assignment.mappings[name]).others
-	}
 
 	raised := 0
 	for _, t := range c.Tables {

@@ -36,19 +36,16 @@ type reader struct {
 
 	mappings, pauses <-chan struct{}
 
-	ways              map[string]way    // of the source's mappings
-	loggedPosition    string            // the last position that this reader has logged, in its stored form
-	anchoredPosition  string            // loggedPosition with its anchor
-	dependencyDigests map[string]string // identity.others of each mapping, which may not be stored
-	schema            binlog.Schema     // as of loggedPosition
-	followed          map[string]string // the tables of the mappings whose changes are logged up to it
-	gapReason         string            // why the next session must begin at the head
-	retryDelay        time.Duration     // before the next session, if the last one failed
-	lastWarning       string            // empty while the log is being read
-	level             int               // of the log
-	valve             overflow.Valve
-	endedStream       *binlog.Stream // whose snapshots the next session takes over; nil if there is none
-	verifiedAt        time.Time      // when no table had been replaced outside the log; zero after a pause or a failure
+	ways           map[string]way    // of the source's mappings
+	loggedPosition string            // the last position that this reader has logged
+	schema         binlog.Schema     // as of loggedPosition
+	followed       map[string]string // the tables of the mappings whose changes are logged up to it
+	gapReason      string            // why the next session must begin at the head
+	retryDelay     time.Duration     // before the next session, if the last one failed
+	lastWarning    string            // empty while the log is being read
+	valve          overflow.Valve
+	endedStream    *binlog.Stream // whose snapshots the next session takes over; nil if there is none
+	verifiedAt     time.Time      // when no table had been replaced outside the log; zero after a pause or a failure
 
 	unidentified map[string]binlog.Cause // by mapping, with the cause of its last repair, if any; see session.identifiable
 }
@@ -65,15 +62,12 @@ type assignment struct {
 	paused   bool
 	position string
 	held     []fsm.Held
-
-	keyBytesMax int // it rises when an upgrade is finished
 }
 
 func newReader(t *Task, name string) *reader {
 	logger := t.Logger.With("source", name)
 	return &reader{task: t, name: name, server: t.Sources[name], state: t.states[name], logger: logger,
-		dependencyDigests: map[string]string{},
-		valve:             overflow.Valve{Log: t.Log, Level: t.Level, Logger: logger, Wait: t.config.StuckAfter}}
+		valve: overflow.Valve{Log: t.Log, Logger: logger, Wait: t.config.StuckAfter}}
 }
 
 func (r *reader) run(ctx context.Context) {
@@ -171,18 +165,13 @@ func (r *reader) currentAssignment() (assigned assignment) {
 		})
 	})
 	r.ways = ways
-
-	if r.task.Level != nil { // the level is unknown for a moment when a node joins, but it never falls
-		r.level = max(r.level, r.task.Level())
-	}
-	assigned.keyBytesMax = fsm.PKBytesMaxAt(r.level)
 	return assigned
 }
 
 // isStillAssigned reports whether the state still gives a session the same assignment.
 func (r *reader) isStillAssigned(assigned assignment) bool {
 	now := r.currentAssignment()
-	if now.paused || now.keyBytesMax != assigned.keyBytesMax || !maps.EqualFunc(assigned.mappings, now.mappings, r.sameRule) {
+	if now.paused || !maps.EqualFunc(assigned.mappings, now.mappings, r.sameRule) {
 		return false
 	}
 	for name, m := range now.mappings { // so that they need not be compared again

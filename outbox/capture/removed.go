@@ -37,12 +37,6 @@ func (r *removed) packs() (all []fsm.RowPack) {
 	return all
 }
 
-// canRemove reports whether all nodes can store the removed rows.
-func (s *session) canRemove() bool {
-	needed := fsm.Op{Command: fsm.EndRepeatBatches{}}.Level()
-	return s.task.Remove != nil && (s.task.Level == nil || s.task.Level() >= needed)
-}
-
 // remove removes the keys of the adopted caches among some changes. It returns the other changes, and the changes of adopted caches that
 // need events.
 func (s *session) remove(ctx context.Context, keys []binlog.Key) (others, rest []binlog.Key) {
@@ -50,7 +44,7 @@ func (s *session) remove(ctx context.Context, keys []binlog.Key) (others, rest [
 		fitsPack := len(k.Key) <= fsm.PKBytesMax
 		return fitsPack && s.rules[k.Mapping] != nil && s.rules[k.Mapping].OnlyRemoves()
 	}
-	if !slices.ContainsFunc(keys, isAdopted) || !s.canRemove() {
+	if !slices.ContainsFunc(keys, isAdopted) {
 		return keys, nil
 	}
 

@@ -138,15 +138,8 @@ func (s *session) begin(ctx context.Context) (err error) {
 	s.noteEnd(end{asked, s.head.Offset})
 
 	s.rules = s.compile()
-	request := binlog.Request{Reader: s.id(), Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema, Images: s.takesImages(),
-		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax, KeyBytesMax: s.assignment.keyBytesMax}
-
-	// Resume at the stored position. If this reader has logged it, use the full form, because the stored form may lack the anchor.
-	request.From = s.assignment.position
-	if s.loggedPosition == s.assignment.position {
-		request.From = s.anchoredPosition
-	}
-	resumed := request.From
+	request := binlog.Request{Reader: s.id(), From: s.assignment.position, Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema, Images: s.takesImages(),
+		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax, KeyBytesMax: fsm.VeryLongPKBytesMax}
 
 	// After a gap, begin at the head. Reconciliations, which are requested below, cover the missed changes.
 	gap := s.gapReason
@@ -180,7 +173,6 @@ func (s *session) begin(ctx context.Context) (err error) {
 
 	s.loggedPosition = s.assignment.position
 	s.loggedAt = time.Now()
-	s.anchoredPosition = resumed
 
 	first := s.stream.Take()
 	s.setDependencies(first.Dependencies)
@@ -198,7 +190,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 		}
 	}
 
-	if len(begun) > 0 || s.loggedPosition != s.storedPosition(s.loggedPosition) {
+	if len(begun) > 0 {
 		if err := s.log(ctx, first, begun, slices.Collect(maps.Keys(begun))); err != nil {
 			return err
 		}
@@ -219,7 +211,7 @@ func (s *session) compile() map[string]*mapping.Mapping {
 	rules, unfit := map[string]*mapping.Mapping{}, map[string]string{}
 	for name, m := range s.assignment.mappings {
 		rule, err := s.task.compiled.Compile(name, m.Revision, m.Spec, m.Columns)
-		if err == nil && (!m.Sharded() || s.task.Shards != nil) {
+		if err == nil {
 			rules[name] = rule
 		} else {
 			unfit[name] = "this version cannot use the mapping, so its changes are not captured"
@@ -295,10 +287,8 @@ func (s *session) processBatch(ctx context.Context) error {
 		return err
 	}
 
-	if s.task.NoteUnkeyed != nil {
-		for name, row := range b.Unkeyed {
-			s.task.NoteUnkeyed(name, row)
-		}
+	for name, row := range b.Unkeyed {
+		s.task.NoteUnkeyed(name, row)
 	}
 
 	// Deliver directly where that is possible. The keys that remain in the batch become events or fan-outs.
@@ -328,7 +318,7 @@ func (s *session) processBatch(ctx context.Context) error {
 
 	// Advance only after the batch is logged. After a failure, the next session would otherwise decode earlier rows with later columns.
 	s.schema.Advance(b)
-	if b.Position == s.anchoredPosition {
+	if b.Position == s.loggedPosition {
 		s.stream.Stored(ctx, b)
 	}
 

@@ -257,7 +257,7 @@ func (s *session) describe(ctx context.Context, name string, read []binlog.Shard
 			change.Need = "was altered while the reader of the binary log was behind"
 		}
 		changes = append(changes, fsm.ShardChange{Shard: x, Gone: change.Gone, Need: s.cause(name, x, change.Need),
-			Routine: change.Routine || (change.Deletes && s.approvesDeletions()), KeepsRows: change.KeepsRows && change.Need != ""})
+			Routine: change.Routine || change.Deletes, KeepsRows: change.KeepsRows && change.Need != ""})
 	}
 	return changes, nil
 }

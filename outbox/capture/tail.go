@@ -110,7 +110,7 @@ func (s *session) holdDoubted(b binlog.Batch) {
 // changedIn returns the mappings whose tables look different in an observation, for whatever reason.
 func (s *session) changedIn(seen observation) (names []string) {
 	for name, m := range s.assignment.mappings {
-		if seen.at.After(s.identified[name]) && m.Captured != s.storedIdentity(s.identity(seen.created, m)) {
+		if seen.at.After(s.identified[name]) && m.Captured != s.identity(seen.created, m).String() {
 			names = append(names, name)
 		}
 	}

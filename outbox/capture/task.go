@@ -13,24 +13,12 @@ import (
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/incident"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // ErrConfig means that a Config is invalid.
 var ErrConfig = errors.New("capture: configuration not usable")
-
-// Log has the methods of the replicated log that this task uses. They may be called from any goroutine.
-type Log interface {
-	// Propose writes the operations into one log entry and returns their results. After an error the outcome may be
-	// unknown.
-	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
-	// View runs f over the state under a read lock. f must not block, and must not keep the state.
-	View(f func(s *fsm.State))
-	// Watch returns a channel that receives after the table has changed. The caller must call stop.
-	Watch(table, key string) (wake <-chan struct{}, stop func())
-	// ClusterID returns the id of the cluster, from which its server ids are derived.
-	ClusterID() string
-}
 
 // Config has the task's intervals. Start from [Default].
 type Config struct {
@@ -50,31 +38,29 @@ func Default() Config {
 		ProposeTimeout: 10 * time.Second, RetryMin: 100 * time.Millisecond, RetryMax: 2 * time.Second}
 }
 
-// Parts has the dependencies of a Task. Sources are keyed by the names in the configuration, and must not change after
-// New.
+// Parts has the dependencies of a Task. All are required. Sources are keyed by the names in the configuration, and must not
+// change after New.
 type Parts struct {
-	Log     Log
+	Log     leader.Log
 	Sources map[string]*binlog.Server
 	Logger  *slog.Logger
-	// Incidents is told the result of each attempt to read a binary log. It may be nil.
+	// Incidents is told the result of each attempt to read a binary log.
 	Incidents *incident.Board
 	// Tables compares a mapping with its table, and logs a change. It is called after DDL.
 	Tables func(ctx context.Context, mapping string) bool
-	// Deliver delivers rows without events if it can, and returns the others: see outbox.Task.DeliverNow. It may be nil.
+	// Deliver delivers rows without events if it can, and returns the others: see outbox.Task.DeliverNow.
 	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
-	// DeliverImages is like Deliver, but also gets the images of the rows: see outbox.Task.DeliverImages. It may be nil.
+	// DeliverImages is like Deliver, but also gets the images of the rows: see outbox.Task.DeliverImages.
 	DeliverImages func(ctx context.Context, rows []fsm.RowRef, images []*mapping.Image, asOf time.Time) (rest []fsm.RowRef, outdated bool)
-	// Remove is like Deliver, for the rows of adopted caches: see outbox.Task.RemoveNow. It may be nil.
+	// Remove is like Deliver, for the rows of adopted caches: see outbox.Task.RemoveNow.
 	Remove func(ctx context.Context, rows []fsm.RowRef) (rest []fsm.RowRef)
-	// NoteUnkeyed is told of a changed row that cannot have a key. It may be nil.
+	// NoteUnkeyed is told of a changed row that cannot have a key.
 	NoteUnkeyed func(name string, row mapping.UnkeyedRow)
 	// ReadsRows has the sources whose rows are always read, and never taken from the log.
 	ReadsRows map[string]bool
-	// Level returns the level of the log that is in use, on which the stored texts depend. nil means fsm.Level.
-	Level func() int
-	// Shards lists the tables of sharded mappings, and is told where rows have changed. Without it, such mappings are not captured.
+	// Shards lists the tables of sharded mappings, and is told where rows have changed.
 	Shards *shard.Reader
-	// Progress gets a signal, if it has room, when [Task.ReadAsOf] has advanced. It may be nil.
+	// Progress gets a signal, if it has room, when [Task.ReadAsOf] has advanced.
 	Progress chan<- struct{}
 }
 
@@ -95,11 +81,8 @@ func New(config Config, parts Parts) (*Task, error) {
 		config.RetryMin <= 0 || config.RetryMax < config.RetryMin {
 		return nil, fmt.Errorf("%w: intervals must be positive", ErrConfig)
 	}
-	if parts.Log == nil || parts.Logger == nil || parts.Tables == nil {
-		return nil, fmt.Errorf("%w: log, logger and tables are needed", ErrConfig)
-	}
 
-	t := &Task{Parts: withLegacyFeatures(parts), config: config, states: map[string]*sourceState{}}
+	t := &Task{Parts: parts, config: config, states: map[string]*sourceState{}}
 	for name := range parts.Sources {
 		t.states[name] = &sourceState{marked: make(chan struct{}, 1), hurried: make(chan struct{}, 1), status: Status{Source: name}}
 	}

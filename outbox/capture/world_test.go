@@ -23,6 +23,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/solo"
@@ -254,8 +255,20 @@ func (w *world) put(spec mapping.Spec) *mapping.Mapping {
 // start runs a new task, as a new leader does.
 func (w *world) start() {
 	w.stop()
+
+	// Unless a test takes rows, the delivery leaves all of them to the log. Only a test that takes images gets them.
+	deliver, remove := w.deliver, w.remove
+	if deliver == nil {
+		deliver = func(_ context.Context, rows []fsm.RowRef, _ uint64) []fsm.RowRef { return rows }
+	}
+	if remove == nil {
+		remove = func(_ context.Context, rows []fsm.RowRef) []fsm.RowRef { return rows }
+	}
+	readsRows := w.readsRows || w.deliverImages == nil
+
 	w.task = must(capture.New(w.config, capture.Parts{Log: w.log, Sources: map[string]*binlog.Server{sourceName: w.server},
-		Remove: w.remove, Deliver: w.deliver, DeliverImages: w.deliverImages, ReadsRows: map[string]bool{sourceName: w.readsRows},
+		Remove: remove, Deliver: deliver, DeliverImages: w.deliverImages, ReadsRows: map[string]bool{sourceName: readsRows},
+		Incidents: &incident.Board{}, Progress: make(chan struct{}, 1),
 		NoteUnkeyed: func(name string, row mapping.UnkeyedRow) { w.unkeyed.Store(name, row) },
 		Shards:      &shard.Reader{Servers: shard.Servers{sourceName: w.source}, Log: w.log},
 		Tables:      func(context.Context, string) bool { return false }, Logger: slog.New(slog.NewTextHandler(w.Output(), nil))}))

@@ -33,20 +33,20 @@ type address struct {
 	cause    atomic.Pointer[login.Failure] // of the last check; nil if it is unknown or there is none
 }
 
-// addressesOf returns the addresses of those servers that can check them.
+// addressesOf returns the addresses of all servers.
 func (t *Task) addressesOf() map[serverName]*address {
 	all := map[serverName]*address{}
 	add := func(kind fsm.ServerKind, name string, follow func(context.Context) error) {
 		all[serverName{kind, name}] = &address{follow: follow, turn: make(chan struct{}, 1)}
 	}
 
-	for name, target := range t.FullTargets {
+	for name, target := range t.Targets {
 		add(fsm.ServerTarget, name, target.FollowAddress)
 	}
-	for name, source := range t.FullSources {
+	for name, source := range t.Sources {
 		add(fsm.ServerSource, name, func(ctx context.Context) error {
 			moved, err := source.FollowAddress(ctx)
-			if moved && t.SourceMoved != nil {
+			if moved {
 				t.SourceMoved(name)
 			}
 			return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/incident"
 )
 
 // endingContext has a deadline whose timer has not fired yet.
@@ -22,7 +23,7 @@ func TestAddress_IsNotBlamedForTheDeadlineOfACaller(t *testing.T) {
 	for left, want := range map[time.Duration]int{0: 0, time.Hour: 1} {
 		name := serverName{fsm.ServerTarget, "cache"}
 		a := &address{follow: func(context.Context) error { return os.ErrDeadlineExceeded }, turn: make(chan struct{}, 1)}
-		task := &Task{config: Default(), addresses: map[serverName]*address{name: a}}
+		task := &Task{Parts: Parts{Incidents: &incident.Board{}}, config: Default(), addresses: map[serverName]*address{name: a}}
 
 		task.checkAddress(endingContext{t.Context(), time.Now().Add(left)}, name, 0)
 		if a.failures != want {

@@ -9,8 +9,7 @@
 // On each primary of a target the task keeps a marker, which it advances after deliveries. After a restart or failover,
 // or if the marker went back, its value says since when writes are lost. If the leader remembers all later writes, it
 // enqueues their rows again. Otherwise, or if the marker is gone, the mappings of the target need reconciliation. That
-// is stored in the state, and package health starts a reconciliation of the whole table. A task without [Parts].OnlyWatches
-// has that package do so by itself (legacy.go).
+// is stored in the state, and package health starts a reconciliation of the whole table.
 //
 // Beside each marker it publishes the watermarks of the target's caches (watermark.go).
 //

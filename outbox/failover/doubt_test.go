@@ -3,7 +3,6 @@ package failover
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"testing"
 	"time"
 
@@ -11,37 +10,43 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/health"
 )
 
-// doubtful returns a log with mappings of each kind, which all need reconciliation, and the task that starts their
+// doubtful returns a log with mappings of each kind, which all need reconciliation, and what starts their
 // reconciliations.
-func doubtful(t *testing.T) (*memory, *needs) {
+func doubtful(t *testing.T) (*memory, *repairs) {
 	m := newMemory(t)
 	m.Must(t, fsm.PutMapping{Name: "carts", Source: "main", Target: "cache", Spec: []byte(`{"mode":"write_through","owns_prefix":true}`)})
 	m.Must(t, fsm.PutMapping{Name: "menus", Source: "main", Target: "cache", Spec: []byte(`{"mode":"invalidate","owns_prefix":true}`)})
 	m.Must(t, fsm.ObserveServer{Kind: fsm.ServerTarget, Name: "cache", Identity: "x", Cause: "restarted"})
-	cfg := Default()
-	cfg.ReconciliationRetry = time.Nanosecond
-	return m, needsOf(&Task{Parts: Parts{Log: m, Logger: slog.New(slog.DiscardHandler)}, config: cfg})
+	d := repairsOf(m.newTask(t, Default(), nil, nil))
+	d.Policy.Retry = time.Nanosecond
+	return m, d
 }
 
-const (
-	startsFree = 3
-)
+const startsFree = 3
 
-// needs lets a task that was built alone start its reconciliations, with the configuration that it has at that time.
-type needs struct{ task *Task }
-
-func needsOf(task *Task) *needs {
-	task.prepareRepairs()
-	return &needs{task}
+// repairs starts the reconciliations for what a task has seen, as package health does in a node. No slow reader holds one up.
+type repairs struct {
+	*health.Repairer
+	follows   bool              // the changes of the tables arrive
+	postponed map[string]string // by mapping: why the last step has started no reconciliation
 }
 
-func (d *needs) repairer() *health.Repairer {
-	d.task.alone.repairer.Policy.Retry = d.task.config.ReconciliationRetry
-	return d.task.alone.repairer
+func repairsOf(task *Task) *repairs {
+	d := &repairs{follows: true, postponed: map[string]string{}}
+	d.Repairer = &health.Repairer{
+		Log:        task.Log,
+		Logger:     task.Logger,
+		Policy:     health.DefaultPolicy(),
+		CheckTable: func(context.Context, string) {},
+		Observe: func(f *health.Facts) {
+			f.Room = task.Room(f.Mapping.Target)
+			f.Follows = d.follows
+			f.Horizon.Earlier = f.NowMs + 1
+			d.postponed[f.Mapping.Name] = health.Decide(f).Repair.Postponed
+		},
+	}
+	return d
 }
-
-func (d *needs) look(ctx context.Context)          { d.repairer().Look(ctx) }
-func (d *needs) lookOnce(ctx context.Context) bool { return d.repairer().Step(ctx) }
 
 func (m *memory) reconciliationOf(mapping string) (p fsm.Reconciliation) {
 	d, _ := m.need(mapping)
@@ -52,7 +57,7 @@ func (m *memory) reconciliationOf(mapping string) (p fsm.Reconciliation) {
 func TestNeed_IsEndedByAReconciliationThatFitsTheMapping(t *testing.T) {
 	t.Parallel()
 	m, d := doubtful(t)
-	d.look(t.Context())
+	d.Look(t.Context())
 	for mapping, want := range map[string]struct {
 		mode    fsm.ReconciliationMode
 		orphans bool
@@ -73,12 +78,12 @@ func TestNeed_IsEndedByAReconciliationThatFitsTheMapping(t *testing.T) {
 func TestNeed_WaitsForAReconciliationThatIsHeld(t *testing.T) {
 	t.Parallel()
 	m, d := doubtful(t)
-	d.look(t.Context())
+	d.Look(t.Context())
 	held, paused := m.reconciliationOf("carts"), m.reconciliationOf("orders")
 	m.Must(t, fsm.AskForApproval{ID: held.ID, ApprovalFor: fsm.ApproveOrphans, Reason: "3 keys without a row"})
 	m.Must(t, fsm.PauseReconciliation{ID: paused.ID})
 	for range 3 {
-		d.look(t.Context())
+		d.Look(t.Context())
 	}
 	if now := m.reconciliationOf("carts"); now.ID != held.ID || now.State != fsm.ReconciliationAwaitingApproval {
 		t.Errorf("a reconciliation that awaits approval was followed by another: %+v", now)
@@ -87,7 +92,7 @@ func TestNeed_WaitsForAReconciliationThatIsHeld(t *testing.T) {
 		t.Errorf("a paused reconciliation was followed by another: %+v", now)
 	}
 	m.Must(t, fsm.CancelReconciliation{ID: held.ID})
-	d.look(t.Context())
+	d.Look(t.Context())
 	if now := m.reconciliationOf("carts"); now.ID == held.ID || now.State != fsm.ReconciliationRunning {
 		t.Errorf("a reconciliation that was cancelled ends no need, and is followed by none: %+v", now)
 	}
@@ -98,7 +103,7 @@ func TestNeed_WaitsForAReconciliationThatIsHeld(t *testing.T) {
 func TestNeed_NewOneDoesNotWaitForWhatTheLastOneAsks(t *testing.T) {
 	t.Parallel()
 	m, d := doubtful(t)
-	d.look(t.Context())
+	d.Look(t.Context())
 	held, need := m.reconciliationOf("carts"), "restarted again"
 	m.Must(t, fsm.AskForApproval{ID: held.ID, ApprovalFor: fsm.ApproveOrphans, Reason: "3 keys without a row"})
 	theirs := m.reconciliationOf("orders").ID
@@ -107,7 +112,7 @@ func TestNeed_NewOneDoesNotWaitForWhatTheLastOneAsks(t *testing.T) {
 	m.View(func(s *fsm.State) { p, _ := s.Unfinished("orders"); theirs = p.ID })
 	m.Must(t, fsm.AskForApproval{ID: theirs, ApprovalFor: fsm.ApproveCap, Reason: "more differ"})
 	m.Must(t, fsm.ObserveServer{Kind: fsm.ServerTarget, Name: "cache", Before: "x", Identity: "y", Cause: need})
-	d.look(t.Context())
+	d.Look(t.Context())
 	if now := m.reconciliationOf("carts"); now.ID == held.ID || now.State != fsm.ReconciliationRunning || now.Cause != need {
 		t.Errorf("the new need has %+v", now)
 	}
@@ -120,7 +125,7 @@ func TestNeed_NewOneDoesNotWaitForWhatTheLastOneAsks(t *testing.T) {
 		}
 	})
 	m.Must(t, fsm.CancelReconciliation{ID: theirs})
-	d.look(t.Context())
+	d.Look(t.Context())
 	if now := m.reconciliationOf("orders"); now.Cause != need {
 		t.Errorf("after somebody's reconciliation: %+v", now)
 	}
@@ -130,14 +135,14 @@ func TestNeed_NewOneDoesNotWaitForWhatTheLastOneAsks(t *testing.T) {
 func TestNeed_NextReconciliationBeginsWhenOneHasEnded(t *testing.T) {
 	t.Parallel()
 	m, d := doubtful(t)
-	d.task.config.ReconciliationRetry = time.Hour
+	d.Policy.Retry = time.Hour
 	for i := range fsm.ReconciliationsRunningMax - 3 { // one more than may run at once
 		name := fmt.Sprintf("more%02d", i)
 		m.Must(t, fsm.PutMapping{Name: name, Source: "main", Target: "cache", Spec: []byte(`{"mode":"write_through"}`)})
 		m.Must(t, fsm.ObserveTable{Mapping: name, Need: "restarted"})
 	}
 	started := func() (all []fsm.Reconciliation) {
-		d.look(t.Context())
+		d.Look(t.Context())
 		m.View(func(s *fsm.State) {
 			s.Reconciliations(0, func(p fsm.Reconciliation) bool { all = append(all, p); return true })
 		})
@@ -158,11 +163,11 @@ func TestNeed_NextReconciliationBeginsWhenOneHasEnded(t *testing.T) {
 func TestNeed_HealedMappingIsReconciledAtOnce(t *testing.T) {
 	t.Parallel()
 	m, d := doubtful(t)
-	d.task.config.ReconciliationRetry = time.Hour
-	d.look(t.Context())
+	d.Policy.Retry = time.Hour
+	d.Look(t.Context())
 	failed := m.reconciliationOf("orders")
 	m.Must(t, fsm.FinishReconciliation{ID: failed.ID, Reason: "table_changed"})
-	d.look(t.Context())
+	d.Look(t.Context())
 	if now := m.reconciliationOf("orders"); now.ID != failed.ID {
 		t.Errorf("nothing has changed, and another has begun: %+v", now)
 	}
@@ -170,7 +175,7 @@ func TestNeed_HealedMappingIsReconciledAtOnce(t *testing.T) {
 		var record fsm.Mapping
 		m.View(func(s *fsm.State) { record, _ = s.Mapping("orders") })
 		m.Must(t, fsm.ObserveTable{Mapping: "orders", Index: record.Index, Changed: changed})
-		d.look(t.Context())
+		d.Look(t.Context())
 		if now := m.reconciliationOf("orders"); (now.ID != failed.ID && now.State == fsm.ReconciliationRunning) != (changed == "") {
 			t.Errorf("change %q: %+v", changed, now)
 		}
@@ -180,16 +185,15 @@ func TestNeed_HealedMappingIsReconciledAtOnce(t *testing.T) {
 func TestFill_BeginsWhenChangesArriveAndIsNeverPostponed(t *testing.T) {
 	t.Parallel()
 	m, d := doubtful(t)
-	follows := false
-	d.task.Follows, d.task.config.ReconciliationRetry = func(fsm.Mapping) bool { return follows }, time.Hour
+	d.follows, d.Policy.Retry = false, time.Hour
 	put := fsm.PutCache{Fill: true, Mapping: fsm.PutMapping{Name: "new", Spec: []byte(`{"mode":"write_through","ttl_ms":60000}`)}}
 	m.Must(t, put)
-	if waiting := d.lookOnce(t.Context()); !waiting || m.reconciliationOf("new").ID != 0 {
+	if waiting := d.Step(t.Context()); !waiting || m.reconciliationOf("new").ID != 0 {
 		t.Fatal("the fill does not wait for the table's changes")
 	}
-	follows = true
+	d.follows = true
 	for round := range 2 * startsFree {
-		d.look(t.Context())
+		d.Look(t.Context())
 		p := m.reconciliationOf("new")
 		if !p.Fill || p.Mode != fsm.ReconciliationRewrite {
 			t.Fatalf("fill %d: %+v", round, p)
@@ -202,10 +206,10 @@ func TestFill_BeginsWhenChangesArriveAndIsNeverPostponed(t *testing.T) {
 func TestFill_IsFollowedAtOnceWhenItsOwnTriggersAreReplaced(t *testing.T) {
 	t.Parallel()
 	m, d := doubtful(t)
-	d.task.config.ReconciliationRetry = time.Hour
+	d.Policy.Retry = time.Hour
 	begins := func(cause fsm.Command) bool {
 		m.Must(t, cause)
-		d.look(t.Context())
+		d.Look(t.Context())
 		p := m.reconciliationOf("new")
 		if p.State == fsm.ReconciliationRunning {
 			m.Must(t, fsm.FinishReconciliation{ID: p.ID})
@@ -228,13 +232,13 @@ func TestNeed_ScanRemovesWhatItFoundAlthoughItsCauseRecurs(t *testing.T) {
 	m, d := doubtful(t)
 	m.Must(t, fsm.PutMapping{Name: "new", Spec: []byte(`{"mode":"write_through","owns_prefix":true}`)})
 	m.Must(t, cascade)
-	d.look(t.Context())
+	d.Look(t.Context())
 	id := m.reconciliationOf("new").ID
 	after := func(commands ...fsm.Command) (p fsm.Reconciliation) {
 		for _, c := range commands {
 			m.Must(t, c)
 		}
-		d.look(t.Context())
+		d.Look(t.Context())
 		m.View(func(s *fsm.State) { p, _ = s.Reconciliation(id) })
 		return p
 	}
@@ -252,10 +256,10 @@ func TestNeed_ScanRemovesWhatItFoundAlthoughItsCauseRecurs(t *testing.T) {
 func TestNeed_IsNotPostponedWhileAnEarlierReconciliationRuns(t *testing.T) {
 	t.Parallel()
 	m, d := doubtful(t)
-	d.task.config.ReconciliationRetry = time.Hour
-	d.look(t.Context())
+	d.Policy.Retry = time.Hour
+	d.Look(t.Context())
 	m.Must(t, fsm.ObserveTable{Mapping: "orders", Need: "again"})
-	if d.look(t.Context()); d.task.Postponed("orders") != "" {
-		t.Error(d.task.Postponed("orders"))
+	if d.Look(t.Context()); d.postponed["orders"] != "" {
+		t.Error(d.postponed["orders"])
 	}
 }

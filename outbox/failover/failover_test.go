@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,6 +18,9 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/incident"
+	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/rediscache"
 	"github.com/quiescehq/quiesce/internal/solo"
@@ -44,6 +48,33 @@ func newMemory(t *testing.T) *memory {
 	m.Must(t, fsm.PutMapping{Name: "orders", Source: "main", Target: "cache", Spec: []byte(`{"mode":"write_through"}`)})
 	m.Must(t, fsm.PutMapping{Name: "pages", Source: "main", Target: "cache", Spec: []byte(`{"mode":"invalidate"}`)})
 	return m
+}
+
+// newTask returns the task of a node that leads, and reads no binary log.
+func (m *memory) newTask(t *testing.T, config Config, sources map[string]Source, targets map[string]Target) *Task {
+	t.Helper()
+	task, err := New(config, Parts{
+		Log:           m,
+		Logger:        slog.New(slog.DiscardHandler),
+		Targets:       targets,
+		Sources:       sources,
+		Memory:        m,
+		Incidents:     &incident.Board{},
+		Offers:        health.NewOffers(maps.Keys(targets)),
+		Leads:         func(context.Context) error { return nil },
+		SourceMoved:   func(string) {},
+		CapturedSince: func(string, time.Time) bool { return false },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return task
+}
+
+// watchSource returns the watch of a new leader on a source.
+func (m *memory) watchSource(t *testing.T, source Source) *sourceWatch {
+	t.Helper()
+	return &sourceWatch{task: m.newTask(t, Default(), map[string]Source{"main": source}, nil), name: "main", source: source}
 }
 
 func (m *memory) WrittenSince(_ string, since time.Time) ([]fsm.RowRef, bool) {
@@ -102,22 +133,26 @@ func newWorld(t *testing.T) *world {
 	t.Cleanup(func() { _ = source.Close() })
 	w := &world{memory: newMemory(t), t: t, own: own, target: target}
 	cfg := Default()
-	cfg.Every, cfg.ReconciliationRetry, cfg.Slack = 20*time.Millisecond, 50*time.Millisecond, 0
-	w.task, err = New(cfg, Parts{Log: w, Targets: map[string]Target{"cache": counted{target, &w.looks}}, Sources: map[string]Source{"main": source}, Memory: w, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	cfg.Every, cfg.Slack = 20*time.Millisecond, 0
+	w.task = w.newTask(t, cfg, map[string]Source{"main": source}, map[string]Target{"cache": counted{target, &w.looks}})
 	return w
 }
 
-// lead runs the task until the test ends or the caller calls resign. It returns when both servers are known.
+// lead runs the task and the repairs until the test ends or the caller calls resign. It returns when both servers are known.
 func (w *world) lead() (resign func()) {
 	w.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- w.task.Run(ctx) }()
+
+	repairs := repairsOf(w.task)
+	repairs.Policy.Retry = 50 * time.Millisecond
+	var repairing sync.WaitGroup
+	repairing.Go(func() { leader.Every(ctx, w.task.config.Every, nil, repairs.Look) })
+
 	resign = sync.OnceFunc(func() {
 		cancel()
+		repairing.Wait()
 		if err := <-done; err != nil {
 			w.t.Error(err)
 		}
@@ -277,7 +312,7 @@ func TestSource_ServerThatKeepsNoHistoryAndWasReplacedNeedsReconciliation(t *tes
 	m := newMemory(t)
 	m.remembers(true)
 	now := &scripted{position: mysql.Position{Server: "a", Flavour: "mysql"}, comparable: true, holds: true}
-	w := &sourceWatch{task: &Task{Parts: Parts{Log: m, Memory: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}, name: "main", source: now}
+	w := m.watchSource(t, now)
 	for i, step := range []struct {
 		server            string
 		comparable, holds bool
@@ -315,7 +350,7 @@ func TestSource_RowsThatWereReadSinceTheLastLookAreReadAgainAfterAFailover(t *te
 	m := newMemory(t)
 	m.remembers(true, fsm.RowRef{Mapping: "orders", PK: `["1"]`})
 	now := &scripted{comparable: true, holds: true}
-	w := &sourceWatch{task: &Task{Parts: Parts{Log: m, Memory: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}, name: "main", source: now}
+	w := m.watchSource(t, now)
 	for want, server := range []string{"a", "b"} {
 		now.position.Server = server
 		if w.look(t.Context()); m.pending() != want {
@@ -330,6 +365,8 @@ type scripted struct {
 	comparable, holds bool
 }
 
+func (*scripted) Upstream(context.Context) (mysql.Upstream, error)   { return mysql.Upstream{}, nil }
+func (*scripted) FollowAddress(context.Context) (bool, error)        { return false, nil }
 func (s *scripted) Position(context.Context) (mysql.Position, error) { return s.position, nil }
 func (s *scripted) Holds(context.Context, mysql.Position, mysql.Position) (bool, bool, error) {
 	return s.holds, s.comparable, nil

@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"log/slog"
 	"testing"
 	"time"
 
@@ -12,9 +11,8 @@ import (
 func TestSource_RestartWithoutAHistoryNeedsReconciliation(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
-	task := &Task{Parts: Parts{Log: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}
 	for _, life := range []string{"", "db/3306/1", "db/3306/1", "db/3306/2"} { // each seen by another leader, the first of an older version
-		(&sourceWatch{task: task, name: "main", source: &scripted{position: mysql.Position{Server: "1", Life: life}}}).look(t.Context())
+		m.watchSource(t, &scripted{position: mysql.Position{Server: "1", Life: life}}).look(t.Context())
 		if _, need := m.need("orders"); need != (life == "db/3306/2") {
 			t.Errorf("%q: in need of reconciliation: %t", life, need)
 		}
@@ -31,8 +29,7 @@ func TestSource_GTIDsDoNotVouchForARestartUnlessCaptureReadsTheLog(t *testing.T)
 	m.Must(t, fsm.CaptureChanges{Read: fsm.LogRead{Source: "main", To: "gtid "},
 		Tables: []fsm.CapturedTable{{Mapping: "logged", Revision: logged.Revision, Captured: "a table"}}})
 	source := &scripted{comparable: true, holds: true}
-	task := &Task{Parts: Parts{Log: m, Memory: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}
-	w := &sourceWatch{task: task, name: "main", source: source}
+	w := m.watchSource(t, source)
 	for _, step := range []struct {
 		server, life string
 		need         bool
@@ -57,8 +54,8 @@ func TestSource_RestartJustAfterABulkChangeIsLeftToCapture(t *testing.T) {
 			Tables: []fsm.CapturedTable{{Mapping: "pages", Revision: pages.Revision, Captured: "a table"}}})
 
 		source := &scripted{comparable: hasGTIDs, holds: hasGTIDs}
-		parts := Parts{Log: m, Memory: m, Logger: slog.New(slog.DiscardHandler), CapturedSince: func(string, time.Time) bool { return true }}
-		w := &sourceWatch{task: &Task{Parts: parts, config: Default()}, name: "main", source: source}
+		w := m.watchSource(t, source)
+		w.task.CapturedSince = func(string, time.Time) bool { return true }
 		for _, life := range []string{"a/1", "a/1", "a/2"} {
 			source.position = mysql.Position{Server: "a", Life: life}
 			w.look(t.Context())
@@ -82,8 +79,8 @@ func TestSource_RestartDuringAPauseNeedsARepair(t *testing.T) {
 			Tables: []fsm.CapturedTable{{Mapping: "pages", Revision: pages.Revision, Captured: "a table"}}})
 
 		source := &scripted{comparable: hasGTIDs, holds: hasGTIDs, position: mysql.Position{Server: "a", Life: "a/1"}}
-		parts := Parts{Log: m, Memory: m, Logger: slog.New(slog.DiscardHandler), CapturedSince: func(string, time.Time) bool { return true }}
-		w := &sourceWatch{task: &Task{Parts: parts, config: Default()}, name: "main", source: source}
+		w := m.watchSource(t, source)
+		w.task.CapturedSince = func(string, time.Time) bool { return true }
 		w.look(t.Context())
 		w.look(t.Context())
 

@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"log/slog"
 	"strconv"
 	"strings"
 	"testing"
@@ -32,10 +31,7 @@ func newMarked(t *testing.T, config rediscache.Config) *marked {
 	}
 	t.Cleanup(func() { _ = target.Close() })
 	w := &marked{memory: newMemory(t), t: t}
-	task, err := New(Default(), Parts{Log: w, Targets: map[string]Target{"cache": target}, Memory: w, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	task := w.newTask(t, Default(), nil, map[string]Target{"cache": target})
 	w.watch = newTargetWatch(task, "cache")
 	w.look()
 	return w
@@ -202,13 +198,13 @@ func TestNeed_RepairGoesOnWhileRedisIsShortOfMemory(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
 	w := newMarked(t, rediscache.Config{Addr: server.Addr})
-	w.watch.task.config.ReconciliationRetry = time.Nanosecond
-	d := needsOf(w.watch.task)
+	d := repairsOf(w.watch.task)
+	d.Policy.Retry = time.Nanosecond
 	running := func(maxmemory string) (p fsm.Reconciliation, is bool) {
 		w.do(server.Addr, "CONFIG", "SET", "maxmemory", maxmemory)
 		w.look()
-		d.look(t.Context())
-		d.look(t.Context())
+		d.Look(t.Context())
+		d.Look(t.Context())
 		w.View(func(s *fsm.State) { p, is = s.Unfinished("orders") })
 		return p, is
 	}
@@ -219,7 +215,7 @@ func TestNeed_RepairGoesOnWhileRedisIsShortOfMemory(t *testing.T) {
 	}
 	w.Must(t, fsm.CheckpointReconciliation{ID: p.ID, Cursor: `["1"]`, Counts: fsm.ReconciliationCounts{Rows: 1, Missing: 1}})
 	if same, _ := running("100kb"); same.ID != p.ID {
-		t.Errorf("it has ended: %q", w.watch.task.Postponed("orders"))
+		t.Errorf("it has ended: %q", d.postponed["orders"])
 	}
 }
 
@@ -227,14 +223,14 @@ func TestNeed_FlushEachMinuteCausesFewScans(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemory(t)
-		d, scans := needsOf(&Task{Parts: Parts{Log: m, Logger: slog.New(slog.DiscardHandler)}, config: Default()}), 0
+		d, scans := repairsOf(m.newTask(t, Default(), nil, nil)), 0
 		for range 180 {
 			m.Must(t, fsm.ObserveTable{Mapping: "orders", Need: "flushed"})
-			d.look(t.Context())
+			d.Look(t.Context())
 			if need, _ := m.need("orders"); need.Reconciliation != 0 {
 				m.Must(t, fsm.FinishReconciliation{ID: need.Reconciliation, Keep: true})
 				scans++
-			} else if !strings.Contains(d.task.Postponed("orders"), "begins in") {
+			} else if !strings.Contains(d.postponed["orders"], "begins in") {
 				t.Fatal("it waits without a word")
 			}
 			<-time.After(time.Minute)

@@ -24,8 +24,7 @@ func (t *Task) AdvanceMarkers(ctx context.Context) {
 }
 
 func (w *targetWatch) advanceMarkers(ctx context.Context) {
-	store, hasMarkers := w.task.FullTargets[w.name]
-	if !hasMarkers || len(w.marked) == 0 {
+	if len(w.marked) == 0 {
 		return
 	}
 
@@ -39,13 +38,13 @@ func (w *targetWatch) advanceMarkers(ctx context.Context) {
 
 	// A marker that has gone back, or has another leader's stamp, is evidence that must stay.
 	seen := observation{id: id, was: describe(id), expected: w.marked}
-	seen.markers, err = store.Markers(ctx, w.task.cluster(), w.marked)
+	seen.markers, err = w.target.Markers(ctx, w.task.Log.ClusterID(), w.marked)
 	isForeign := func(m rediscache.Marker) bool {
 		has, _ := parseStamp(m.Value)
 		return has.run != w.run
 	}
 	if err == nil && !slices.ContainsFunc(seen.markers, isForeign) && w.lossOf(seen).why == "" {
-		_, _ = w.mark(ctx, store, seen, now)
+		_, _ = w.mark(ctx, seen, now)
 	}
 }
 

@@ -25,7 +25,7 @@ func (w *marked) addUsers() {
 // wantRepair checks the options of the reconciliation that the leader starts for the cache users.
 func (w *marked) wantRepair(want string) {
 	w.t.Helper()
-	needsOf(w.watch.task).look(w.t.Context())
+	repairsOf(w.watch.task).Look(w.t.Context())
 	var p fsm.Reconciliation
 	w.View(func(s *fsm.State) { p, _ = s.Unfinished("users") })
 	if got := fmt.Sprintf("fill=%v orphans=%v", p.Fill, p.Orphans); got != want || p.ConfirmMs == 0 {

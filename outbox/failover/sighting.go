@@ -43,7 +43,6 @@ func (t *Task) Seen(kind fsm.ServerKind, name string) Sighting {
 // Nudge makes the task ask a server now.
 func (t *Task) Nudge(kind fsm.ServerKind, name string) {
 	leader.Wake(t.nudges[serverName{kind, name}])
-	leader.Wake(t.alone.wake)
 }
 
 func (t *Task) saw(kind fsm.ServerKind, name string, s Sighting) {

@@ -35,7 +35,7 @@ type sourceWatch struct {
 
 func (w *sourceWatch) look(ctx context.Context) {
 	// Ask capture before the server. Otherwise its progress after a restart could count as a position from before that restart.
-	captured := w.task.CapturedSince != nil && w.task.CapturedSince(w.name, w.lifeSeen)
+	captured := w.task.CapturedSince(w.name, w.lifeSeen)
 	caughtUp := w.notePause()
 
 	asked := time.Now()
@@ -108,10 +108,6 @@ func (w *sourceWatch) look(ctx context.Context) {
 
 // notePause records whether the source is paused, and reports whether capture has read everything from before its last pause ended.
 func (w *sourceWatch) notePause() (caughtUp bool) {
-	if w.task.CapturedSince == nil {
-		return false
-	}
-
 	w.task.Log.View(func(s *fsm.State) {
 		if s.RelayPaused(w.name) && s.LogPosition(w.name) != "" {
 			w.pausedAt = time.Now()
@@ -149,7 +145,7 @@ func (w *sourceWatch) compare(ctx context.Context, replaced, restarted bool, now
 	w.task.Log.View(func(s *fsm.State) { position = s.LogPosition(w.name) })
 
 	switch {
-	case w.last == nil && restarted && w.task.CapturedSince != nil && binlog.ShowsCrashes(position):
+	case w.last == nil && restarted && binlog.ShowsCrashes(position):
 		// The position of capture has outlived the former leader, and the log from there on shows how the server has stopped.
 		return "", true, true
 	case w.last == nil && replaced:

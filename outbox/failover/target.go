@@ -55,7 +55,7 @@ func (w *targetWatch) serve(ctx context.Context) {
 			w.look(ctx)
 		case <-w.task.nudges[serverName{fsm.ServerTarget, w.name}]:
 			w.look(ctx)
-		case caches := <-w.task.Publisher.Offers[w.name]:
+		case caches := <-w.task.Offers[w.name]:
 			w.publish(ctx, caches)
 		case <-ctx.Done():
 		}
@@ -85,11 +85,7 @@ func (w *targetWatch) look(ctx context.Context) {
 	}
 
 	seen := observation{was: known.Identity, id: id, expected: strings.Fields(markerRecord.Identity)}
-	markerStore, hasMarkers := w.task.FullTargets[w.name]
-	err = rediscache.ErrDenied // a target without markers counts as one whose account may not use them
-	if hasMarkers {
-		seen.markers, err = markerStore.Markers(call, w.task.cluster(), seen.expected)
-	}
+	seen.markers, err = w.target.Markers(call, w.task.Log.ClusterID(), seen.expected)
 	if moving, is := errors.AsType[*rediscache.SlotMovingError](err); is {
 		last := w.task.Seen(fsm.ServerTarget, w.name)
 		last.Silent = moving.Error() + "; if that migration was interrupted, redis-cli --cluster fix ends it"
@@ -103,7 +99,7 @@ func (w *targetWatch) look(ctx context.Context) {
 
 	if !used {
 		w.unpublish(call, seen)
-		w.unmark(call, markerStore, seen, markerRecord)
+		w.unmark(call, seen, markerRecord)
 		return
 	}
 
@@ -117,7 +113,7 @@ func (w *targetWatch) look(ctx context.Context) {
 	w.noteClocks(asked, id, lost.why != "")
 	w.previous, w.lookedAt = id, asked
 
-	keys, unwritten := w.mark(ctx, markerStore, seen, now)
+	keys, unwritten := w.mark(ctx, seen, now)
 	w.marked = keys
 	if !w.task.observe(ctx, markerRecord, strings.Join(keys, " "), "") {
 		return
@@ -127,8 +123,8 @@ func (w *targetWatch) look(ctx context.Context) {
 	if err = cmp.Or(err, unwritten); err != nil {
 		sighting.Unmarked = "it would go unnoticed if Redis lost its data: " + err.Error()
 	}
-	if hasMarkers && errors.Is(err, rediscache.ErrDenied) {
-		sighting.Next = onEachPrimary(id, markerStore.MarkerGrant())
+	if errors.Is(err, rediscache.ErrDenied) {
+		sighting.Next = onEachPrimary(id, w.target.MarkerGrant())
 	}
 	w.task.saw(fsm.ServerTarget, w.name, sighting)
 }
@@ -136,8 +132,8 @@ func (w *targetWatch) look(ctx context.Context) {
 // noteIncident reports the result of asking for the identity. A server can respond and still refuse writes, so it tries one if the
 // identity gives a reason. A healthy server gets no further command.
 func (w *targetWatch) noteIncident(ctx context.Context, id rediscache.Identity, err error) {
-	if err == nil && id.MayRefuseWrites() && w.task.CheckWrites != nil {
-		err = w.task.CheckWrites(ctx, w.name)
+	if err == nil && id.MayRefuseWrites() {
+		err = w.target.CheckWrites(ctx)
 	}
 	if err == nil && id.Role != rediscache.RolePrimary { // a replica may be writable
 		err = rediscache.ErrNotPrimary
@@ -189,8 +185,7 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 
 // mark brings the markers up to date, and returns the keys of those that exist. The error is why one does not. While
 // nothing is delivered, nothing is written.
-func (w *targetWatch) mark(ctx context.Context, markerStore rediscache.Watchable, seen observation, now stamp,
-) (keys []string, missing error) {
+func (w *targetWatch) mark(ctx context.Context, seen observation, now stamp) (keys []string, missing error) {
 	ctx, cancel := context.WithTimeout(ctx, w.task.config.CallTimeout)
 	defer cancel()
 
@@ -202,7 +197,7 @@ func (w *targetWatch) mark(ctx context.Context, markerStore rediscache.Watchable
 		hasOtherOrigin := has.run != now.run || has.slots != now.slots
 		outdated := has.revision < now.revision || (has.revision == now.revision && hasOtherOrigin)
 		if !exists || outdated || !slices.Contains(seen.expected, m.Key) {
-			swapped, err := markerStore.SwapMarker(ctx, seen.id, m, now.String())
+			swapped, err := w.target.SwapMarker(ctx, seen.id, m, now.String())
 			if swapped {
 				has, exists = now, true
 				m.Value = now.String()
@@ -225,11 +220,11 @@ func (w *targetWatch) mark(ctx context.Context, markerStore rediscache.Watchable
 }
 
 // unmark removes the markers of a target that no mapping uses any more.
-func (w *targetWatch) unmark(ctx context.Context, markerStore rediscache.Watchable, seen observation, markerRecord fsm.Server) {
+func (w *targetWatch) unmark(ctx context.Context, seen observation, markerRecord fsm.Server) {
 	if !w.task.observe(ctx, markerRecord, "", "") {
 		return
 	}
 	for _, m := range seen.markers {
-		_, _ = markerStore.SwapMarker(ctx, seen.id, m, "") // one that stays does no harm
+		_, _ = w.target.SwapMarker(ctx, seen.id, m, "") // one that stays does no harm
 	}
 }

@@ -21,21 +21,23 @@ var ErrConfig = errors.New("failover: configuration not usable")
 
 var errRefused = errors.New("refused")
 
-// Log is the part of the replicated log that the task uses.
-type Log interface {
-	Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error)
-	View(f func(*fsm.State))
-}
-
 // Target is a Redis. [rediscache.Target] implements it.
 type Target interface {
 	Identity(ctx context.Context) (rediscache.Identity, error)
+	CheckWrites(ctx context.Context) error
+	FollowAddress(ctx context.Context) error
+	Markers(ctx context.Context, cluster string, keys []string) ([]rediscache.Marker, error)
+	SwapMarker(ctx context.Context, id rediscache.Identity, m rediscache.Marker, value string) (bool, error)
+	MarkerGrant() []string
+	SwapWatermarks(ctx context.Context, id rediscache.Identity, m rediscache.Marker, field, old, text string) (string, error)
 }
 
 // Source is a MySQL server. [mysql.Source] implements it.
 type Source interface {
 	Position(ctx context.Context) (mysql.Position, error)
 	Holds(ctx context.Context, p, earlier mysql.Position) (holds, known bool, err error)
+	Upstream(ctx context.Context) (mysql.Upstream, error)
+	FollowAddress(ctx context.Context) (moved bool, err error)
 }
 
 // Memory knows the rows that were written recently. [outbox.Task] implements it.
@@ -45,56 +47,34 @@ type Memory interface {
 
 // Config has the intervals. See [Default].
 type Config struct {
-	Every               time.Duration // between two requests to a server
-	CallTimeout         time.Duration
-	ProposeTimeout      time.Duration
-	ReconciliationRetry time.Duration // before another reconciliation is started after an unsuccessful one
-	Slack               time.Duration // subtracted from each time since when writes may be lost
-	ConfirmMs           uint64        // for the reconciliations
+	Every          time.Duration // between two requests to a server
+	CallTimeout    time.Duration
+	ProposeTimeout time.Duration
+	Slack          time.Duration // subtracted from each time since when writes may be lost
 }
 
 // Default returns the intervals for production.
 func Default() Config {
-	repairs := health.DefaultPolicy()
-	return Config{Every: time.Second, CallTimeout: 2 * time.Second, Slack: 2 * time.Second,
-		ProposeTimeout: repairs.ProposeTimeout, ReconciliationRetry: repairs.Retry, ConfirmMs: repairs.ConfirmMs}
+	return Config{Every: time.Second, CallTimeout: 2 * time.Second, ProposeTimeout: 10 * time.Second, Slack: 2 * time.Second}
 }
 
-// Parts has the dependencies of a Task.
+// Parts has the dependencies of a Task. All are required.
 type Parts struct {
-	Log     Log
-	Targets map[string]Target
-	Sources map[string]Source
-	Memory  Memory
-	Logger  *slog.Logger
+	Log       leader.Log
+	Logger    *slog.Logger
+	Targets   map[string]Target
+	Sources   map[string]Source
+	Memory    Memory
+	Incidents *incident.Board // is told the result of each probe
+	Offers    health.Offers   // what the watermarks may say
 
-	// By the same names: the targets that keep markers, and the servers whose addresses are checked over new connections.
-	FullTargets map[string]rediscache.Watchable
-	FullSources map[string]mysql.Watchable
-
-	ClusterID func() string // for the names of markers
-
-	// OnlyWatches leaves the start of reconciliations to another task, as in a node. Follows and MayRepair are then not used.
-	OnlyWatches bool
-	// Follows reports whether the changes of a mapping's table arrive. A fill waits for that. It is called within Log.View,
-	// and may be nil.
-	Follows func(fsm.Mapping) bool
-	// MayRepair reports whether the reconciliation for a need may begin, and whether the need has to outlast it. It is called
-	// within Log.View, and may be nil.
-	MayRepair func(fsm.Mapping, fsm.Need) (begin, early bool)
+	// Leads returns nil if this node has been the only leader at some time during the call.
+	Leads func(context.Context) error
 	// SourceMoved is told when the address of a source leads to another server, so that the source's other accounts can
-	// reconnect, too. It may be nil.
+	// reconnect, too.
 	SourceMoved func(source string)
-	// CapturedSince reports whether the binary log of a source has been read to its end after a time. It may be nil.
+	// CapturedSince reports whether the binary log of a source has been read to its end after a time.
 	CapturedSince func(source string, since time.Time) bool
-	// Upstream returns how a source replicates from other servers. It may be nil.
-	Upstream func(ctx context.Context, source string) (mysql.Upstream, error)
-	// Publisher may be zero. No watermarks are published then.
-	Publisher Publisher
-	// Incidents is told the result of each probe. It may be nil.
-	Incidents *incident.Board
-	// CheckWrites returns the error with which a target refuses all writes. It may be nil.
-	CheckWrites func(ctx context.Context, target string) error
 }
 
 // Task observes the servers while this node leads.
@@ -103,18 +83,16 @@ type Task struct {
 	config    Config
 	addresses map[serverName]*address // does not change after New
 	sightings
-	alone standalone
 
 	lastWatches []*targetWatch // of the last run
 }
 
 // New checks the configuration; the error wraps [ErrConfig].
 func New(config Config, parts Parts) (*Task, error) {
-	if config.Every <= 0 || config.CallTimeout <= 0 || config.ProposeTimeout <= 0 || config.ReconciliationRetry <= 0 || config.Slack < 0 {
+	if config.Every <= 0 || config.CallTimeout <= 0 || config.ProposeTimeout <= 0 || config.Slack < 0 {
 		return nil, ErrConfig
 	}
-	t := &Task{Parts: withLegacyFeatures(parts), config: config}
-	t.prepareRepairs()
+	t := &Task{Parts: parts, config: config}
 	t.nudges = map[serverName]chan struct{}{}
 	for name := range parts.Targets {
 		t.nudges[serverName{fsm.ServerTarget, name}] = make(chan struct{}, 1)
@@ -146,10 +124,6 @@ func (t *Task) Run(ctx context.Context) error {
 	}
 	for name := range t.addresses {
 		watch(t.watchAddress(name), nil)
-	}
-	if !t.OnlyWatches {
-		t.alone.repairer.Forget()
-		watch(t.alone.repairer.Look, t.alone.wake)
 	}
 	<-ctx.Done() // a node may have no servers
 	watches.Wait()
@@ -224,11 +198,4 @@ func (t *Task) repeat(ctx context.Context, since time.Time, wanted func(fsm.Mapp
 		}
 	}
 	return true
-}
-
-func (t *Task) cluster() string {
-	if t.ClusterID == nil {
-		return ""
-	}
-	return t.ClusterID()
 }

@@ -63,11 +63,7 @@ type upstreamWatch struct {
 
 // sighting returns the sighting of a source that has answered at a time. ok is false if it, or the log, did not answer.
 func (w *sourceWatch) sighting(ctx context.Context, server string, asked time.Time) (s Sighting, ok bool) {
-	if w.task.Upstream == nil {
-		return Sighting{At: asked}, true
-	}
-
-	now, err := w.task.Upstream(ctx, w.name)
+	now, err := w.source.Upstream(ctx)
 	if err != nil {
 		return s, false
 	}

@@ -27,14 +27,6 @@ const (
 	readingsMax = 1_200
 )
 
-// Publisher lets a Task publish watermarks.
-type Publisher struct {
-	Targets map[string]*rediscache.Target
-	Offers  health.Offers
-	// Leads returns nil if this node has been the only leader at some time during the call.
-	Leads func(context.Context) error
-}
-
 // watermarks is the part of a targetWatch that publishes.
 type watermarks struct {
 	markers     []rediscache.Marker // as the last look has left them
@@ -101,7 +93,7 @@ func (w *targetWatch) publish(ctx context.Context, caches []health.Freshness) {
 	// Another leader may have taken changes that this node's barriers have not seen.
 	ctx, cancel := context.WithTimeout(ctx, w.task.config.CallTimeout)
 	defer cancel()
-	if w.task.Publisher.Leads(ctx) != nil {
+	if w.task.Leads(ctx) != nil {
 		return
 	}
 
@@ -121,7 +113,7 @@ func (w *targetWatch) publish(ctx context.Context, caches []health.Freshness) {
 // publishAt writes the watermarks beside one marker. If Redis has other ones than expected, as a new leader finds, it only learns them.
 func (w *targetWatch) publishAt(ctx context.Context, m rediscache.Marker, caches []health.Freshness) error {
 	old, text := w.texts[m.Key], w.textFor(m, caches)
-	stored, err := w.task.Publisher.Targets[w.name].SwapWatermarks(ctx, w.previous, m, w.field(), old, text)
+	stored, err := w.target.SwapWatermarks(ctx, w.previous, m, w.field(), old, text)
 	w.texts[m.Key] = stored
 	if hasLearned := stored != old && stored != text; !hasLearned {
 		w.publishedAt = time.Now()
@@ -157,13 +149,9 @@ func (w *targetWatch) textFor(m rediscache.Marker, caches []health.Freshness) st
 // unpublish removes the watermarks of a target that no mapping uses any more.
 func (w *targetWatch) unpublish(ctx context.Context, seen observation) {
 	clear(w.texts)
-	target := w.task.Publisher.Targets[w.name]
-	if target == nil {
-		return
-	}
 	for _, m := range seen.markers {
-		_, _ = target.SwapWatermarks(ctx, seen.id, m, w.field(), "", "") // watermarks that stay grow old, and so vouch for nothing
+		_, _ = w.target.SwapWatermarks(ctx, seen.id, m, w.field(), "", "") // watermarks that stay grow old, and so vouch for nothing
 	}
 }
 
-func (w *targetWatch) field() string { return w.task.cluster() + "/" + w.name }
+func (w *targetWatch) field() string { return w.task.Log.ClusterID() + "/" + w.name }

@@ -18,13 +18,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
-func newPublishing(t *testing.T, config rediscache.Config) *marked {
-	w := newMarked(t, config)
-	target := w.watch.target.(*rediscache.Target)
-	w.watch.task.Publisher = Publisher{Targets: map[string]*rediscache.Target{"cache": target}, Leads: func(context.Context) error { return nil }}
-	return w
-}
-
 // vouch says that the cache pages is current as of a moment. It does so twice, because the first write may only learn what Redis has.
 func (w *marked) vouch(moment time.Time) {
 	for range 2 {
@@ -35,7 +28,7 @@ func (w *marked) vouch(moment time.Time) {
 
 func watermarkIn(server *services.RedisServer, key string) int64 {
 	var marks api.Watermarks
-	_ = json.Unmarshal([]byte(server.Client.HGet(context.Background(), key, "/cache").Val()), &marks)
+	_ = json.Unmarshal([]byte(server.Client.HGet(context.Background(), key, "solo/cache").Val()), &marks)
 	return marks.Caches["pages"].AsOfMs
 }
 
@@ -65,7 +58,7 @@ func (w *marked) wantStandstill(server *services.RedisServer, want int64, moment
 func TestWatermark_IsNeverAheadOfTheTruth(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
-	w := newPublishing(t, rediscache.Config{Addr: server.Addr})
+	w := newMarked(t, rediscache.Config{Addr: server.Addr})
 	early := time.Now()
 	saved := w.wantAdvance(server)
 	w.wantStandstill(server, saved, early, "after a late write")
@@ -83,14 +76,14 @@ func TestWatermark_IsNeverAheadOfTheTruth(t *testing.T) {
 	w.wantStandstill(server, saved, unnoticed, "for a barrier from before the loss was noticed")
 	last := w.wantAdvance(server)
 
-	w.watch.task.Publisher.Leads = func(context.Context) error { return errors.New("deposed") }
+	w.watch.task.Leads = func(context.Context) error { return errors.New("deposed") }
 	w.wantStandstill(server, last, time.Now().Add(time.Second), "with a former leader")
 }
 
 func TestWatermark_WaitsForTheRepairOfAFlush(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
-	w := newPublishing(t, rediscache.Config{Addr: server.Addr})
+	w := newMarked(t, rediscache.Config{Addr: server.Addr})
 	w.wantAdvance(server)
 	server.Do("FLUSHALL")
 	unnoticed := time.Now()
@@ -103,7 +96,7 @@ func TestWatermark_WaitsForTheRepairOfAFlush(t *testing.T) {
 func TestWatermark_TakesOneCommandForAnyNumberOfCaches(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
-	w := newPublishing(t, rediscache.Config{Addr: server.Addr})
+	w := newMarked(t, rediscache.Config{Addr: server.Addr})
 	w.wantAdvance(server)
 	caches := make([]health.Freshness, 200)
 	for i := range caches {
@@ -123,7 +116,7 @@ func TestWatermark_FollowsAFailoverOfSentinel(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	set := services.OwnSentinels(t)
-	w := newPublishing(t, rediscache.Config{Kind: rediscache.Sentinel, Addrs: set.Addrs, MasterName: set.Name})
+	w := newMarked(t, rediscache.Config{Kind: rediscache.Sentinel, Addrs: set.Addrs, MasterName: set.Name})
 	w.wantAdvance(set.Primary)
 	next := set.Replica
 	set.Failover()

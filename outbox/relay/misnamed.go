@@ -29,11 +29,6 @@ const (
 	likeName // but for letter case and spaces
 )
 
-// tableFinder is an optional part of a [Source].
-type tableFinder interface {
-	HasTable(ctx context.Context, name string) bool
-}
-
 // unknownName is the last such name that has caused no gap.
 type unknownName struct {
 	name   string
@@ -58,7 +53,7 @@ func (m *mover) noteMisnamed(ctx context.Context, out sorted, rows []mysql.Outbo
 		})
 
 		// An application may be deployed before the cache of a table is added, and card is then no slip for cart.
-		if tables, can := m.source.(tableFinder); can && likeness == likeMistypedName && len(meant) > 0 && tables.HasTable(ctx, row.Mapping) {
+		if likeness == likeMistypedName && len(meant) > 0 && m.source.HasTable(ctx, row.Mapping) {
 			meant = nil
 		}
 

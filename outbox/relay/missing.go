@@ -7,7 +7,6 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
-	"github.com/quiescehq/quiesce/internal/feature"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -73,9 +72,6 @@ func (m *mover) noteUsers(ctx context.Context) error {
 		return nil
 	}
 	m.table.usersNotedAt = time.Now()
-	if m.task.Level == nil || m.task.Level() < feature.Level10 {
-		return nil
-	}
 
 	var marks []fsm.ObserveTable
 	m.task.Log.View(func(s *fsm.State) {

@@ -40,7 +40,7 @@ type mover struct {
 func newMover(t *Task, name string) *mover {
 	logger := t.Logger.With("source", name)
 	return &mover{task: t, name: name, source: t.Sources[name], state: t.states[name], logger: logger, limit: t.config.RowsMax, poll: t.config.PollMin,
-		valve: overflow.Valve{Log: t.Log, Level: t.Level, Logger: logger, Wait: t.config.StuckAfter},
+		valve: overflow.Valve{Log: t.Log, Logger: logger, Wait: t.config.StuckAfter},
 		fails: complaint{logger: logger, what: "cannot relay the rows of the outbox table"}}
 }
 

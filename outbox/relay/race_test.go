@@ -96,7 +96,7 @@ func TestRelay_ThreeHoursWithoutMySQLAreOverWithinOneWait(t *testing.T) {
 		source := &awaySource{}
 		source.away.Store(true)
 		said := &safeBuffer{}
-		task, err := relay.New(cfg, relay.Parts{Log: log, Mapper: testMapper{}, Sources: map[string]relay.Source{sourceName: source}, Logger: slog.New(slog.NewTextHandler(said, nil))})
+		task, err := relay.New(cfg, partsOf(log, testMapper{}, map[string]relay.Source{sourceName: source}, slog.New(slog.NewTextHandler(said, nil))))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,7 +127,7 @@ func TestRelay_ThreeHoursWithoutMySQLAreOverWithinOneWait(t *testing.T) {
 func TestRelay_WithoutSourcesStaysUntilItsTermEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		task, err := relay.New(relay.Default(), relay.Parts{Log: solo.New("n1"), Mapper: testMapper{}, Logger: slog.New(slog.DiscardHandler)})
+		task, err := relay.New(relay.Default(), partsOf(solo.New("n1"), testMapper{}, nil, slog.New(slog.DiscardHandler)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -182,3 +182,5 @@ func (s *awaySource) Probe(context.Context, string) (mysql.FenceVerdict, error) 
 func (s *awaySource) PurgeFences(context.Context, mysql.FencePurge) (int, error) {
 	return 0, s.answer()
 }
+
+func (*awaySource) HasTable(context.Context, string) bool { return false }

@@ -62,13 +62,11 @@ func (m *mover) sort(ctx context.Context, rows []mysql.OutboxRow) (sorted, error
 // noteRefusal notes what a refused row means for its mapping. A malformed row may stand for any change, whereas a row that cannot have
 // a key leaves no key stale.
 func (m *mover) noteRefusal(out sorted, name string, err error) {
-	unkeyed, isUnkeyed := errors.AsType[*mapping.UnkeyedError](err)
-	switch {
-	case !isUnkeyed:
-		out.missed[name] = "a change was moved to quiesce_refused: " + text.Clip(err.Error(), fsm.ErrorBytesMax/2)
-	case m.task.NoteUnkeyed != nil:
+	if unkeyed, isUnkeyed := errors.AsType[*mapping.UnkeyedError](err); isUnkeyed {
 		m.task.NoteUnkeyed(name, unkeyed.Row)
+		return
 	}
+	out.missed[name] = "a change was moved to quiesce_refused: " + text.Clip(err.Error(), fsm.ErrorBytesMax/2)
 }
 
 func (m *mover) mappings(rows []mysql.OutboxRow) map[string]fsm.Mapping {
@@ -114,8 +112,8 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 	for _, key := range named {
 		switch {
 		case key == "": // a key with NULL identifies no row
-		case len(key) > fsm.PKBytesMax && len(key) > m.keyBytesMax(record):
-			err = tooLong(record, fmt.Sprintf("longer than %d bytes", m.keyBytesMax(record)))
+		case len(key) > fsm.PKBytesMax && len(key) > keyBytesMax(record):
+			err = tooLong(record, fmt.Sprintf("longer than %d bytes", keyBytesMax(record)))
 		default:
 			refs = append(refs, fsm.RowRef{Mapping: row.Mapping, PK: key})
 		}
@@ -140,11 +138,11 @@ func tooLong(record fsm.Mapping, reason string) error {
 }
 
 // keyBytesMax returns the length of the longest key that an event of a mapping can have.
-func (m *mover) keyBytesMax(record fsm.Mapping) int {
-	if m.task.Level == nil || mapping.SpecOf(record.Spec).Mode != mapping.Invalidate {
+func keyBytesMax(record fsm.Mapping) int {
+	if mapping.SpecOf(record.Spec).Mode != mapping.Invalidate {
 		return fsm.PKBytesMax
 	}
-	return fsm.PKBytesMaxAt(m.task.Level())
+	return fsm.VeryLongPKBytesMax
 }
 
 func parse(field string, text []byte, into *[]json.RawMessage) error {

@@ -18,22 +18,20 @@ import (
 	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
-// Parts has the dependencies of a Task. Sources are keyed by the names in the configuration, and must not change after
-// New.
+// Parts has the dependencies of a Task. All are required. Sources are keyed by the names in the configuration, and must not
+// change after New.
 type Parts struct {
-	Log     Log
+	Log     leader.Log
 	Mapper  Mapper
 	Sources map[string]Source
 	Logger  *slog.Logger
-	// Unused reports whether no mapping needs the outbox table of a source, so that it may be missing. It may be nil.
+	// Unused reports whether no mapping needs the outbox table of a source, so that it may be missing.
 	Unused func(source string) bool
-	// Level returns the level of the log that all members have. It may be nil.
-	Level func() int
-	// Incidents is told the result of each reading of an outbox table. It may be nil.
+	// Incidents is told the result of each reading of an outbox table.
 	Incidents *incident.Board
-	// Progress gets a signal, if it has room, when [Task.ReadAsOf] has advanced. It may be nil.
+	// Progress gets a signal, if it has room, when [Task.ReadAsOf] has advanced.
 	Progress chan<- struct{}
-	// NoteUnkeyed is told of a changed row that cannot have a key. It may be nil.
+	// NoteUnkeyed is told of a changed row that cannot have a key.
 	NoteUnkeyed func(name string, row mapping.UnkeyedRow)
 }
 
@@ -50,10 +48,7 @@ func New(config Config, parts Parts) (*Task, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
 	}
-	if parts.Log == nil || parts.Mapper == nil || parts.Logger == nil {
-		return nil, fmt.Errorf("%w: log, mapper and logger are needed", ErrConfig)
-	}
-	t := &Task{config: config, Parts: withLegacyFeatures(parts), states: map[string]*sourceState{}}
+	t := &Task{config: config, Parts: parts, states: map[string]*sourceState{}}
 	for name := range parts.Sources {
 		t.states[name] = newSourceState(name)
 	}
@@ -170,7 +165,7 @@ func (t *Task) pausedFor(source string) (sleep time.Duration) {
 
 // missesUnusedTable reports whether an error only means that a source lacks the tables, which no mapping needs.
 func (t *Task) missesUnusedTable(source string, err error) bool {
-	return errors.Is(err, mysql.ErrNoTables) && t.Unused != nil && t.Unused(source)
+	return errors.Is(err, mysql.ErrNoTables) && t.Unused(source)
 }
 
 // complaint logs a failure once, and again only if it changes.

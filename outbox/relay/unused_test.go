@@ -15,8 +15,9 @@ func TestRelay_MissingTableIsAFailureOnlyIfAMappingNeedsIt(t *testing.T) {
 	t.Parallel()
 	w := bareWorld(t)
 	var needed atomic.Bool
-	task, err := relay.New(w.cfg, relay.Parts{Log: w.log, Mapper: w.mapper, Sources: map[string]relay.Source{sourceName: w.source},
-		Logger: slog.New(slog.DiscardHandler), Unused: func(string) bool { return !needed.Load() }})
+	parts := partsOf(w.log, w.mapper, map[string]relay.Source{sourceName: w.source}, slog.New(slog.DiscardHandler))
+	parts.Unused = func(string) bool { return !needed.Load() }
+	task, err := relay.New(w.cfg, parts)
 	if err != nil {
 		t.Fatal(err)
 	}

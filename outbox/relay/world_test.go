@@ -17,6 +17,9 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/incident"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/solo"
 	"github.com/quiescehq/quiesce/outbox/relay"
@@ -97,12 +100,18 @@ func (w *world) insert(pk string) {
 	w.exec("INSERT INTO quiesce_outbox (mapping, pk) VALUES (?, ?)", mappingName, pk)
 }
 
+// partsOf returns the parts of a node whose mappings need the outbox table.
+func partsOf(log leader.Log, mapper relay.Mapper, sources map[string]relay.Source, logger *slog.Logger) relay.Parts {
+	return relay.Parts{Log: log, Mapper: mapper, Sources: sources, Logger: logger, Incidents: &incident.Board{}, Progress: make(chan struct{}, 1),
+		Unused: func(string) bool { return false }, NoteUnkeyed: func(string, mapping.UnkeyedRow) {}}
+}
+
 // start runs a task until stop is called or the test ends.
 func (w *world) start() (stop func()) {
 	w.Helper()
 	logger := slog.New(slog.NewTextHandler(w.said, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	if w.task == nil {
-		task, err := relay.New(w.cfg, relay.Parts{Log: w.log, Mapper: w.mapper, Sources: map[string]relay.Source{sourceName: w.source}, Logger: logger})
+		task, err := relay.New(w.cfg, partsOf(w.log, w.mapper, map[string]relay.Source{sourceName: w.source}, logger))
 		if err != nil {
 			w.Fatal(err)
 		}

@@ -31,7 +31,7 @@ const (
 
 // Scout looks for a key of each template that readers fill. Its methods may be called from any goroutine, also within Log.View.
 type Scout struct {
-	log      leader.Store
+	log      leader.Log
 	rows     *shard.Reader
 	targets  map[string]*rediscache.Target
 	compiled *mapping.Cache
@@ -54,7 +54,7 @@ func placeOf(spec mapping.Spec, template string) templateIn {
 }
 
 // NewScout returns a task, and starts nothing.
-func NewScout(log leader.Store, rows *shard.Reader, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
+func NewScout(log leader.Log, rows *shard.Reader, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
 	return &Scout{log: log, rows: rows, targets: targets, compiled: compiled, found: map[string]sighting{},
 		spelled: map[string]spellings{}, planned: map[templateIn]time.Time{}}
 }

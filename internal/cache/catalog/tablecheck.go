@@ -62,7 +62,7 @@ type TableChecks struct {
 	shards   shard.Servers
 	shapes   shard.Shapes
 	outboxes map[string]checkedTriggers
-	log      leader.Store
+	log      leader.Log
 	logger   *slog.Logger
 	nudged   chan struct{}
 
@@ -75,7 +75,7 @@ type TableChecks struct {
 }
 
 // NewTableChecks returns the checks of the tables of the sources.
-func NewTableChecks(servers Servers, log leader.Store, logger *slog.Logger) *TableChecks {
+func NewTableChecks(servers Servers, log leader.Log, logger *slog.Logger) *TableChecks {
 	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, shards: servers.Sources, log: log, logger: logger,
 		looked: map[string]time.Time{}, seen: map[string]sighting{}, storage: map[string]storageReading{}, nudged: make(chan struct{}, 1)}
 	for name, s := range servers.Sources {

@@ -49,7 +49,7 @@ type TargetChecks struct {
 }
 
 // NewTargetChecks returns the checks of the targets.
-func NewTargetChecks(servers Servers, log leader.Store, logger *slog.Logger) *TargetChecks {
+func NewTargetChecks(servers Servers, log leader.Log, logger *slog.Logger) *TargetChecks {
 	c := &TargetChecks{targets: map[string]judgedTarget{}, view: log.View, log: logger, found: map[string]map[string]string{}}
 	for name, t := range servers.Targets {
 		c.targets[name] = t

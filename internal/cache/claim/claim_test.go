@@ -37,7 +37,7 @@ func newCluster(t *testing.T, redis *services.RedisServer, id, database string) 
 	must(t, err)
 	t.Cleanup(func() { _, _ = source.Close(), target.Close() })
 	c := &cluster{t: t, log: solo.New("n1"), redis: redis}
-	c.Keeper = &Keeper{Log: c.log, Logger: slog.New(slog.DiscardHandler), ClusterID: func() string { return id }, Mappings: &mapping.Cache{},
+	c.Keeper = &Keeper{Log: namedLog{c.log, id}, Logger: slog.New(slog.DiscardHandler), Mappings: &mapping.Cache{},
 		Sources: map[string]*mysql.Source{"main": source}, Targets: map[string]*rediscache.Target{"cache": target}}
 	c.elect()
 	return c
@@ -367,3 +367,11 @@ func TestClaims_RestoredClusterBeginsWhenTheOriginalIsSilentAndGivesWayToIt(t *t
 		})
 	}
 }
+
+// namedLog is the log of one of several clusters.
+type namedLog struct {
+	*solo.Log
+	id string
+}
+
+func (l namedLog) ClusterID() string { return l.id }

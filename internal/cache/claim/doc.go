@@ -40,5 +40,5 @@
 //
 // After the restore of another cluster's backup, Redis counts as the original's if it has that cluster's claim, or the
 // address or the run id that the backup remembers. A cache that the restoring cluster had already, with the same
-// declaration, goes on as it was. Until an upgrade is finished, a stop does not outlast a flush and a change of leader.
+// declaration, goes on as it was.
 package claim

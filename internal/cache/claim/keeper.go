@@ -35,13 +35,12 @@ var (
 
 // Keeper is the leader's task that keeps the claims of the cluster's caches.
 type Keeper struct {
-	Log       leader.Log
-	Logger    *slog.Logger
-	ClusterID func() string
-	Mappings  *mapping.Cache
-	Sources   map[string]*mysql.Source
-	Shards    *shard.Reader
-	Targets   map[string]*rediscache.Target
+	Log      leader.Log
+	Logger   *slog.Logger
+	Mappings *mapping.Cache
+	Sources  map[string]*mysql.Source
+	Shards   *shard.Reader
+	Targets  map[string]*rediscache.Target
 
 	views     sync.Map // target -> *view, once this term has looked at it
 	takeOvers sync.Map // cache -> time.Time of the request
@@ -158,7 +157,7 @@ func (k *Keeper) takesOver(name string) bool {
 	return found
 }
 
-func (k *Keeper) owner(target string) string { return k.ClusterID() + "/" + target }
+func (k *Keeper) owner(target string) string { return k.Log.ClusterID() + "/" + target }
 
 // wanted returns the claims that the caches of a target should have, and the records of these caches.
 func (k *Keeper) wanted(target string) (claims []Claim, byName map[string]fsm.Mapping) {
@@ -189,7 +188,7 @@ func (k *Keeper) wanted(target string) (claims []Claim, byName map[string]fsm.Ma
 func (k *Keeper) claimOf(name string, rule *mapping.Mapping, life string) Claim {
 	spec := rule.Spec()
 	table := mapping.TableName{Database: k.Sources[spec.Source].In(spec.Database).Database(), Table: spec.Table}
-	return Claim{Cluster: k.ClusterID(), Cache: name, Table: table.String(), Server: serverOf(life), Keys: rule.KeySpaces(),
+	return Claim{Cluster: k.Log.ClusterID(), Cache: name, Table: table.String(), Server: serverOf(life), Keys: rule.KeySpaces(),
 		Writes: rule.NeedsRow()}
 }
 

@@ -30,7 +30,7 @@ func (k *Keeper) OfOthers(ctx context.Context, name string, keys []string) (map[
 
 	found := map[string]bool{}
 	for _, c := range slices.Concat(v.own, v.others) {
-		local := c.Cluster == k.ClusterID()
+		local := c.Cluster == k.Log.ClusterID()
 		if local && c.Cache == name {
 			continue
 		}

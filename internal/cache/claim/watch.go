@@ -47,7 +47,7 @@ type standing struct {
 	spoiled bool // a rival may have written its keys since the last reconciliation was asked for
 
 	stored fsm.Claim // what the log should have
-	logged fsm.Claim // what it has; until an upgrade is finished, it only seems to
+	logged fsm.Claim // what it has
 
 	rivalSeen  time.Time // when Redis last had the claim for which it has stopped; zero if Redis has lost claims since
 	rivalAlive time.Time // when that claim was last known to be renewed

@@ -172,7 +172,7 @@ func (c *Comparer) examineRow(ctx context.Context, one cachedRow) error {
 	return nil
 }
 
-// Events returns the events that repair some rows. Until an upgrade is finished, one may have to leave out the long keys of its row.
+// Events returns the events that repair some rows. One that would be too long leaves out the long keys of its row.
 func (c *Comparer) Events(rows []fsm.RowRef) []fsm.RowRef {
 	events := slices.Clone(rows)
 	for i, row := range events {

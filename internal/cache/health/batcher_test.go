@@ -14,7 +14,7 @@ import (
 // withLeader runs a test in a bubble, with a leader that has led for some time.
 func withLeader(t *testing.T, test func(*testing.T, *running)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &running{world: newWorld(t), level: fsm.Level}
+		w := &running{world: newWorld(t)}
 		w.lead()
 		<-time.After(10 * time.Second)
 		test(t, w)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/secret"
 	"github.com/quiescehq/quiesce/internal/text"
@@ -44,7 +43,7 @@ func (f *Facts) evidence() api.Cache {
 			AgeMs: f.ageMs(f.Spots.Looked)}
 	}
 
-	if f.repeats() {
+	if f.Spec.RepeatAfter() > 0 {
 		out.SettledAgeMs = f.ageMs(f.progress.settled)
 		if f.waitedForHorizon() > heldAfter {
 			out.HeldBy = f.horizonHeldBy()
@@ -164,11 +163,6 @@ func (f *Facts) notes() (notes []string) {
 		notes = append(notes, note)
 	}
 	return notes
-}
-
-// repeats reports whether the changes of the cache are delivered again, for the sake of slow readers.
-func (f *Facts) repeats() bool {
-	return f.Spec.RepeatAfter() > 0 && f.Level >= fsm.Op{Command: fsm.RepeatEvents{}}.Level()
 }
 
 // waitedForHorizon returns how long a change or a repair has been waiting for the horizon.

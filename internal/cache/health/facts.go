@@ -13,7 +13,6 @@ import (
 type Facts struct {
 	Now   time.Time
 	NowMs uint64 // cluster time
-	Level int    // of the log, as all members have it
 
 	// From the replicated state, which is only read.
 	State      *fsm.State
@@ -46,9 +45,6 @@ type Facts struct {
 
 	SourceIncident, TargetIncident *api.Incident // nil while the server works
 	OutboxIncident                 *api.Incident // nil while the outbox tables work, or if the cache does not use them
-
-	// MayRepair replaces the rule on Horizon. It is for failover.Parts.MayRepair, and otherwise nil.
-	MayRepair func(fsm.Mapping, fsm.Need) (begin, early bool)
 
 	// From this package.
 	shards   shardFacts

@@ -89,7 +89,7 @@ type story struct {
 }
 
 func tell(t *testing.T, name string, happens func(*story)) string {
-	s := &story{running: &running{world: newWorld(t), level: fsm.Level}}
+	s := &story{running: &running{world: newWorld(t)}}
 	s.spots.Looked = time.Now()
 	s.say("# %s", name)
 	s.Intercept(func(ops []fsm.Op, apply solo.Apply) ([]fsm.Result, error) {
@@ -404,7 +404,6 @@ var stories = []struct {
 		s.showAfter(30 * time.Second)
 	}},
 	{"transactions cannot be seen", func(s *story) { s.put(adopted); s.blind.Store(true) }},
-	{"the upgrade is not finished", func(s *story) { s.put(adopted); s.level = 2 }},
 	{"a template has no key", func(s *story) { s.put(adopted); s.unmatched = "Redis has no key o:{id}" }},
 
 	// Repairs.

@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -75,7 +76,6 @@ func (w *world) Check(context.Context, string)     { w.way.Checked = time.Now() 
 
 func (w *world) DeliveredSince(_ fsm.RowRef, since time.Time) bool { return w.delivered.After(since) }
 
-func (*world) Level() int                             { return fsm.Level }
 func (*world) Reconnect(context.Context, fsm.Mapping) {}
 
 func (w *world) SpotChecks(fsm.Mapping) spot.Report {
@@ -101,9 +101,39 @@ func (w *world) Seen(kind fsm.ServerKind, _ string) Server {
 	return Server{At: time.Now(), Unmarked: w.unmarked}
 }
 
+func (*world) Note(fsm.Mapping) string                  { return "" }
+func (*world) Unmatched(fsm.Mapping) (why, next string) { return "", "" }
+
+// parts returns the world as the parts of a task. The watchers that it lacks have nothing to report.
+func (w *world) parts() Parts {
+	return Parts{
+		Log:            w,
+		Logger:         slog.New(slog.DiscardHandler),
+		Servers:        w,
+		Relays:         relays{w},
+		Tables:         tables{w},
+		Deliveries:     w,
+		Spots:          w,
+		Templates:      w,
+		Offers:         Offers{},
+		Progress:       w.progress,
+		Blocked:        w.blockedBy,
+		Incident:       func(fsm.ServerKind, string, string) *api.Incident { return nil },
+		OutboxIncident: func(string) *api.Incident { return nil },
+		Delivered:      func(string) uint64 { return 0 },
+		Blockers:       func(string, mapping.TableName) string { return "" },
+		FenceFault:     func(string) (why, next string) { return "", "" },
+		Rows:           func(fsm.Mapping) Rows { return Rows{} },
+		HeldBack:       func(uint64) string { return "" },
+		Horizon:        func(fsm.Mapping, uint64) Horizon { return Horizon{} },
+		Shared:         func(*Facts) {},
+		PrefixNote:     func(string, []string) string { return "" },
+	}
+}
+
 func newWorld(t *testing.T) *world {
 	w := &world{Log: solo.New("n1"), t: t, way: Way{Name: api.WayTrigger, Checked: time.Now()}}
-	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w}, Tables: tables{w}, Deliveries: w, Blocked: w.blockedBy, Spots: w})
+	w.task = New(w.parts())
 	w.task.caches = map[string]*barriers{}
 	w.put(`{"mode":"write_through"}`)
 	w.compare(fsm.ReconciliationRewrite, 0)

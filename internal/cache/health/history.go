@@ -34,7 +34,7 @@ func (h *history) forget() {
 // sampleIfDue adds a sample to each cache, and forgets the caches that are gone. Only Run calls it.
 func (t *Task) sampleIfDue() {
 	h := &t.history
-	if t.Delivered == nil || time.Since(h.sampled) < sampleEvery {
+	if time.Since(h.sampled) < sampleEvery {
 		return
 	}
 	h.sampled = time.Now()

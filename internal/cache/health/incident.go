@@ -11,10 +11,6 @@ import (
 
 // observeIncidents adds the failures of a cache's servers.
 func (t *Task) observeIncidents(f *Facts) {
-	if t.Incident == nil {
-		return
-	}
-
 	// A failure of the cache's own work says nothing once none is left, and no further attempt would clear it.
 	m, busy := f.Mapping, ""
 	if f.State.Pending(m.Name) > 0 || f.Unfinished.ID != 0 {
@@ -25,7 +21,7 @@ func (t *Task) observeIncidents(f *Facts) {
 	for _, source := range m.AllSources() {
 		f.SourceIncident = cmp.Or(f.SourceIncident, t.Incident(fsm.ServerSource, source, busy))
 	}
-	if t.OutboxIncident != nil && f.Way.Name != api.WayBinlog {
+	if f.Way.Name != api.WayBinlog {
 		f.OutboxIncident = t.OutboxIncident(m.Source)
 		f.SourceIncident = cmp.Or(f.SourceIncident, f.OutboxIncident)
 	}
@@ -45,7 +41,7 @@ func (t *Task) withIncident(f *Facts, found *finding) *finding {
 
 // withBlockers adds to the status of a cache that is held up which sessions keep its table locked.
 func (t *Task) withBlockers(status api.Cache, f *Facts) api.Cache {
-	if t.Blockers == nil || status.Why == "" {
+	if status.Why == "" {
 		return status
 	}
 	if blockers := t.Blockers(f.Mapping.Source, f.Spec.TableName()); blockers != "" {

@@ -2,7 +2,6 @@ package health
 
 import (
 	"context"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +15,6 @@ import (
 // running is a world whose tasks run as they do on a leader. Its fields are what the watchers see.
 type running struct {
 	*world
-	level          int
 	source, target Server // with a zero time, the server answers all the time
 	unmatched      string
 	evicts         bool
@@ -30,12 +28,17 @@ type running struct {
 
 // lead runs the tasks until the test ends.
 func (w *running) lead() {
-	logger := slog.New(slog.DiscardHandler)
-	repeats := repeat.New(w.Log, map[string]repeat.Source{"main": {Primary: primary{running: w}}}, logger)
 	w.progress = make(chan struct{}, 1)
-	w.task = New(Parts{Log: w, Servers: w, Relays: relays{w.world}, Tables: tables{w}, Deliveries: w, Blocked: w.blockedBy, Spots: w, Templates: w,
-		Logger: logger, Shared: w.shared, Progress: w.progress,
-		Horizon: func(m fsm.Mapping, now uint64) Horizon { return Horizon(repeats.Report(m, now)) }})
+	parts := w.parts()
+	parts.Servers, parts.Tables, parts.Templates = w, tables{w}, w
+	if w.shared != nil {
+		parts.Shared = w.shared
+	}
+
+	removeAll := func(context.Context, []fsm.RowRef) []fsm.RowRef { return nil }
+	repeats := repeat.New(w.Log, map[string]repeat.Source{"main": {Primary: primary{running: w}}}, removeAll, parts.Logger)
+	parts.Horizon = func(m fsm.Mapping, now uint64) Horizon { return Horizon(repeats.Report(m, now)) }
+	w.task = New(parts)
 
 	var tasks sync.WaitGroup
 	for _, run := range []func(context.Context) error{repeats.Run, w.task.Run} {
@@ -47,7 +50,6 @@ func (w *running) lead() {
 // observe changes what the watchers see while the tasks run.
 func (w *running) observe(change func()) { w.task.locked(func(view) { change() }) }
 
-func (w *running) Level() int               { return w.level }
 func (w *running) Follows(fsm.Mapping) bool { return !w.unfollowed.Load() }
 func (w *running) Unmatched(fsm.Mapping) (why, next string) {
 	return w.unmatched, "quiesce cache adopt orders"
@@ -89,5 +91,3 @@ func (p primary) ReadFresh(_ context.Context, begins func()) (mysql.Reading, err
 	}
 	return reading, nil
 }
-
-func (w *running) Note(fsm.Mapping) string { return "" }

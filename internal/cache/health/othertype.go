@@ -15,7 +15,7 @@ const shownKeyBytesMax = 80
 
 // KeyOfOtherType returns the command that logs that a key of a changed row was not removed, because it has another type than the
 // cache's. It returns nil if such keys are known to be another program's, or if the cache has a miss that will stay.
-func KeyOfOtherType(log leader.Store, name, key string) (command fsm.Command) {
+func KeyOfOtherType(log leader.Log, name, key string) (command fsm.Command) {
 	log.View(func(s *fsm.State) {
 		m, _ := s.Mapping(name)
 		spec := mapping.SpecOf(m.Spec)

@@ -379,9 +379,6 @@ func (f *Facts) unsettled() *finding {
 	switch {
 	case f.Spec.RepeatAfter() == 0:
 		return nil
-	case !f.repeats():
-		const why = "until the upgrade of the nodes is finished, a change is delivered only once, so a slow reader can cache a stale value"
-		return unknown(api.CacheNotSettled, why, "quiesce upgrade finish")
 	case f.waitedForHorizon() > tempo.Of(mapping.OverdueAfter):
 		return unknown(api.CacheNotSettled, "a reader may still cache stale rows, because of "+f.horizonHeldBy(), "")
 	case f.Horizon.Blind != "":

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/tempo"
 )
@@ -30,8 +29,7 @@ type rechecks struct {
 }
 
 func (r *Repairer) recheckIfDue(ctx context.Context) {
-	level := leader.LevelOf(r.Log)
-	if level == nil || level() < mapping.LevelRecovery || time.Since(r.rechecks.listedAt) < tempo.Of(findingsListedEvery) {
+	if time.Since(r.rechecks.listedAt) < tempo.Of(findingsListedEvery) {
 		return
 	}
 

@@ -162,10 +162,6 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 // once, so it waits like the last repeat of a change, unless it is a fill that only compares. If that takes too long, an early one
 // removes what is stale by now, and the need stays.
 func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
-	if f.MayRepair != nil {
-		return f.MayRepair(f.Mapping, need)
-	}
-
 	invalidates := f.Spec.Mode == mapping.Invalidate && removesUnchecked(need)
 	onlyCompares := isOnlyFill(need) && !invalidates
 	// Count from the latest cause, because a transaction that began after the first one may still read rows from before the latest.

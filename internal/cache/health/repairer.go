@@ -42,15 +42,12 @@ func DefaultPolicy() Policy {
 
 // Repairer proposes the repairs that [Decide] returns. Only one goroutine may call Look or Step.
 type Repairer struct {
-	Log    leader.Store
+	Log    leader.Log
 	Logger *slog.Logger
 	Policy Policy
 
-	// These may be nil.
-	Now        func() uint64                             // the cluster time
 	Observe    func(*Facts)                              // adds what the watchers report; called within Log.View
 	CheckTable func(ctx context.Context, mapping string) // looks for the cause of damage before that is repaired
-	Decided    func(need fsm.Need, repair Repair)        // is told the results of each step
 
 	mu     sync.Mutex        // taken within Log.View, never around it
 	starts map[string]starts // by mapping
@@ -103,9 +100,6 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 			m, _ := v.Mapping(name)
 			need, _ := v.NeedOf(name)
 			repair := Decide(r.facts(v, m)).Repair
-			if r.Decided != nil {
-				r.Decided(need, repair)
-			}
 			if repair.AwaitsChanges {
 				waiting = true
 				r.hurryFor(need)
@@ -148,9 +142,7 @@ func (r *Repairer) RepairSpotted(ctx context.Context, name string, found spot.Fo
 		return spot.Reported, nil
 	}
 
-	if r.CheckTable != nil { // otherwise a repair would hide a lost trigger for a time
-		r.CheckTable(ctx, name)
-	}
+	r.CheckTable(ctx, name) // otherwise a repair would hide a lost trigger for a time
 	if _, err := r.propose(ctx, command); err != nil {
 		return spot.Reported, err
 	}
@@ -239,10 +231,7 @@ func (v view) factsOf(m fsm.Mapping, spec mapping.Spec) *Facts {
 }
 
 func (r *Repairer) view(f func(view)) {
-	var now uint64
-	if r.Now != nil {
-		now = r.Now()
-	}
+	now := r.Log.Now()
 	r.Log.View(func(s *fsm.State) { f(newView(s, now)) })
 }
 
@@ -256,9 +245,7 @@ func (r *Repairer) facts(v view, m fsm.Mapping) *Facts {
 	f.starts = r.starts[m.Name]
 	r.mu.Unlock()
 
-	if r.Observe != nil {
-		r.Observe(f)
-	}
+	r.Observe(f)
 	return f
 }
 

@@ -27,7 +27,7 @@ func (r Room) isFull() bool { return r.Limited && r.Bytes == 0 }
 
 // KeysLeftOut returns the command that logs that a key of a cache was not added for lack of memory. It returns nil if keys of the
 // cache may be absent, or if its record has a miss that says so or must not be replaced.
-func KeysLeftOut(log leader.Store, name string) (command fsm.Command) {
+func KeysLeftOut(log leader.Log, name string) (command fsm.Command) {
 	log.View(func(s *fsm.State) {
 		m, _ := s.Mapping(name)
 		running, _ := s.Unfinished(name)

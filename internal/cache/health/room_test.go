@@ -37,7 +37,7 @@ func TestStatus_LackOfRoomHidesNoWrongOrLateKey(t *testing.T) {
 		}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &story{running: &running{world: newWorld(t), level: fsm.Level}}
+			s := &story{running: &running{world: newWorld(t)}}
 			s.leaveKeysOut()
 			s.pass(10 * time.Second)
 			c.happens(s)

@@ -15,7 +15,7 @@ type Rows struct {
 
 // withRows adds to a status where its rows come from, unless the cache needs none.
 func (t *Task) withRows(status api.Cache, f *Facts) api.Cache {
-	if t.Rows != nil && f.Spec.Mode != mapping.Invalidate {
+	if f.Spec.Mode != mapping.Invalidate {
 		rows := t.Rows(f.Mapping)
 		status.RowsFrom, status.WhyRead = rows.From, rows.WhyRead
 	}

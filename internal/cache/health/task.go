@@ -19,12 +19,10 @@ const (
 	waitPollMin  = 2 * time.Millisecond // a waiting caller begins with it, and slows down to advanceEvery
 )
 
-// Parts has the dependencies of a Task. Their methods, except those of Log, Check and Reconnect, are called within Log.View.
+// Parts has the dependencies of a Task. All are required. Their methods, except those of Log, Check and Reconnect, are called
+// within Log.View.
 type Parts struct {
-	Log interface {
-		leader.Log
-		Level() int // that all members have
-	}
+	Log    leader.Log
 	Logger *slog.Logger
 	// Servers is implemented by failover.Task.
 	Servers interface {
@@ -53,24 +51,23 @@ type Parts struct {
 	Deliveries interface {
 		DeliveredSince(row fsm.RowRef, since time.Time) bool
 	}
-	// Offers receives what the watermarks may say, while Publishes returns true. Both may be nil.
-	Offers    Offers
-	Publishes func() bool
-	// Progress receives when a source has been read further, or a delivery has ended. It may be nil.
+	// Offers receives what the watermarks may say.
+	Offers Offers
+	// Progress receives when a source has been read further, or a delivery has ended.
 	Progress <-chan struct{}
 	// Blocked returns why the events of a mapping are not delivered, as a code of package outbox, or "".
 	Blocked func(mapping string) string
-	// Incident and OutboxIncident are implemented by incident.Board. They may be nil.
+	// Incident and OutboxIncident are implemented by incident.Board.
 	Incident       func(kind fsm.ServerKind, server, cache string) *api.Incident
 	OutboxIncident func(source string) *api.Incident
-	// Delivered returns how many rows of a mapping were delivered so far. It may be nil.
+	// Delivered returns how many rows of a mapping were delivered so far.
 	Delivered func(mapping string) uint64
-	// Blockers names the sessions that keep the table of a cache locked, or returns "". It may be nil.
+	// Blockers names the sessions that keep the table of a cache locked, or returns "".
 	Blockers func(source string, table mapping.TableName) string
 
-	// FenceFault is implemented by relay.Task. It may be nil.
+	// FenceFault is implemented by relay.Task.
 	FenceFault func(source string) (why, next string)
-	// Rows returns where the values of a cache come from. It may be nil.
+	// Rows returns where the values of a cache come from.
 	Rows func(m fsm.Mapping) Rows
 
 	// Spots is implemented by reconcile.Task.
@@ -78,15 +75,15 @@ type Parts struct {
 		SpotChecks(m fsm.Mapping) spot.Report
 		AskForSpotCheck(m fsm.Mapping, after time.Time)
 	}
-	// HeldBack returns a clause on which setting holds a running reconciliation back, or "". It may be nil.
+	// HeldBack returns a clause on which setting holds a running reconciliation back, or "".
 	HeldBack func(reconciliation uint64) string
-	// Horizon returns that of a mapping's source at a cluster time. It may be nil.
+	// Horizon returns that of a mapping's source at a cluster time.
 	Horizon func(m fsm.Mapping, now uint64) Horizon
-	// Shared adds what is known about the others that use the servers: Claim, OtherServers, LacksAccount and Denied. It may be nil.
+	// Shared adds what is known about the others that use the servers: Claim, OtherServers, LacksAccount and Denied.
 	Shared func(f *Facts)
-	// PrefixNote returns why the keys with some prefixes of a target are removed slowly or not at all, or "". It may be nil.
+	// PrefixNote returns why the keys with some prefixes of a target are removed slowly or not at all, or "".
 	PrefixNote func(target string, prefixes []string) string
-	// Templates is implemented by adopt.Scout. It may be nil.
+	// Templates is implemented by adopt.Scout.
 	Templates interface {
 		Note(m fsm.Mapping) string
 		Unmatched(m fsm.Mapping) (why, next string)
@@ -111,8 +108,7 @@ type Task struct {
 // New returns a task, and starts nothing.
 func New(parts Parts) *Task {
 	t := &Task{Parts: parts, wakeRepairs: make(chan struct{}, 1), wakeBatcher: make(chan struct{}, 1)}
-	t.Repairs = &Repairer{Log: parts.Log, Logger: parts.Logger, Policy: DefaultPolicy(), Now: parts.Log.Now, Observe: t.observe,
-		CheckTable: parts.Tables.Check}
+	t.Repairs = &Repairer{Log: parts.Log, Logger: parts.Logger, Policy: DefaultPolicy(), Observe: t.observe, CheckTable: parts.Tables.Check}
 	return t
 }
 
@@ -139,9 +135,7 @@ func (t *Task) Run(ctx context.Context) error {
 	defer t.Offers.replace(nil) // a later term proves nothing about these barriers
 	leader.Every(ctx, advanceEvery, nil, func(context.Context) {
 		t.locked(t.advanceAll)
-		if t.Offers != nil && t.Publishes() {
-			t.locked(func(v view) { t.Offers.replace(t.freshness(v)) })
-		}
+		t.locked(func(v view) { t.Offers.replace(t.freshness(v)) })
 		t.sampleIfDue()
 	})
 	return nil
@@ -187,14 +181,12 @@ func (t *Task) advanceNext(v view, m fsm.Mapping, start barrierStart) *barriers 
 // Status returns the cache of one mapping, or for "" those of all.
 func (t *Task) Status(name string) []api.Cache {
 	all := []api.Cache{}
-	level := t.Log.Level()
 	t.locked(func(v view) {
 		sharedStart := newBarrierStart()
 		v.Mappings(name, func(m fsm.Mapping) bool {
 			if name == "" || name == m.Name {
 				progress := t.advanceNext(v, m, sharedStart).progress(v, m)
 				f := t.Repairs.facts(v, m)
-				f.Level = level
 				f.progress = progress
 				t.observeIncidents(f)
 				all = append(all, t.withBlockers(t.withRows(Decide(f).Status, f), f))
@@ -218,12 +210,8 @@ func (t *Task) observeBasics(f *Facts) {
 	f.Room = t.Servers.Room(f.Mapping.Target)
 	f.Spots = t.Spots.SpotChecks(f.Mapping)
 	f.shards = t.shardsOf(f.State, f.Mapping)
-	if t.FenceFault != nil {
-		f.FenceFault.Why, f.FenceFault.Next = t.FenceFault(f.Mapping.Source)
-	}
-	if t.Shared != nil {
-		t.Shared(f)
-	}
+	f.FenceFault.Why, f.FenceFault.Next = t.FenceFault(f.Mapping.Source)
+	t.Shared(f)
 }
 
 // observe adds what the watchers report.
@@ -244,19 +232,13 @@ func (t *Task) observe(f *Facts) {
 	}
 	f.Target = t.Servers.Seen(fsm.ServerTarget, m.Target)
 
-	if t.HeldBack != nil && f.Unfinished.ID != 0 {
+	if f.Unfinished.ID != 0 {
 		f.HeldBack = t.HeldBack(f.Unfinished.ID)
 	}
-	if t.Horizon != nil {
-		f.Horizon = t.Horizon(m, f.NowMs)
-	}
-	if t.PrefixNote != nil {
-		f.PrefixNote = t.PrefixNote(m.Target, f.Spec.Prefixes)
-	}
-	if t.Templates != nil {
-		f.Unmatched.Why, f.Unmatched.Next = t.Templates.Unmatched(m)
-		f.TemplateNote = t.Templates.Note(m)
-	}
+	f.Horizon = t.Horizon(m, f.NowMs)
+	f.PrefixNote = t.PrefixNote(m.Target, f.Spec.Prefixes)
+	f.Unmatched.Why, f.Unmatched.Next = t.Templates.Unmatched(m)
+	f.TemplateNote = t.Templates.Note(m)
 }
 
 func (t *Task) barriersOf(m fsm.Mapping) *barriers {

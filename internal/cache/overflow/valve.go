@@ -20,10 +20,7 @@ const (
 
 // Valve belongs to the goroutine of one reader.
 type Valve struct {
-	// Level returns the level of the log that all members have. The valve stays shut until they can all remember that deletions
-	// were left out. It may be nil.
-	Level  func() int
-	Log    leader.Store
+	Log    leader.Log
 	Logger *slog.Logger
 	Wait   time.Duration // for room, before a mapping counts as stuck; 0 means 5 s
 
@@ -68,7 +65,7 @@ func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveT
 		}
 	})
 
-	if len(marks) == 0 || !v.understood(marks[0]) {
+	if len(marks) == 0 {
 		return rows, nil
 	}
 
@@ -76,9 +73,4 @@ func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveT
 		v.Logger.Warn("a cache has used up its share of the outbox; its further changes are not queued, and a reconciliation will catch up", "mapping", name)
 	}
 	return slices.DeleteFunc(slices.Clone(rows), func(row fsm.RowRef) bool { return stuck[row.Mapping] }), marks
-}
-
-// understood reports whether all members can apply the whole of a command.
-func (v *Valve) understood(mark fsm.ObserveTable) bool {
-	return v.Level == nil || v.Level() >= fsm.Op{Command: mark}.Level()
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/solo"
 )
 
-func TestValve_LeavesNothingOutWhileAMemberIsOfAnOlderRelease(t *testing.T) {
+func TestValve_LeavesOutOnlyTheRowsOfAStuckCache(t *testing.T) {
 	t.Parallel()
 	log := solo.New("n1")
 	log.Must(t, fsm.PutMapping{Name: "stuck"})
@@ -26,11 +26,10 @@ func TestValve_LeavesNothingOutWhileAMemberIsOfAnOlderRelease(t *testing.T) {
 		log.Must(t, fsm.EnqueueEvents{Events: rows})
 		log.View(func(s *fsm.State) { crowded = s.Crowded("stuck") })
 	}
-	for level, wantKept := range map[int]int{2: 2, 3: 1} {
-		valve := Valve{Log: log, Level: func() int { return level }, Logger: slog.New(slog.DiscardHandler), fullSince: time.Now().Add(-waitDefault)}
-		kept, marks := valve.Sift([]fsm.RowRef{{Mapping: "other", PK: "1"}, {Mapping: "stuck", PK: "1"}})
-		if len(kept) != wantKept || len(marks) != 2-wantKept || kept[0].Mapping != "other" {
-			t.Errorf("at level %d it keeps %v and logs %v", level, kept, marks)
-		}
+
+	valve := Valve{Log: log, Logger: slog.New(slog.DiscardHandler), fullSince: time.Now().Add(-waitDefault)}
+	kept, marks := valve.Sift([]fsm.RowRef{{Mapping: "other", PK: "1"}, {Mapping: "stuck", PK: "1"}})
+	if len(kept) != 1 || len(marks) != 1 || kept[0].Mapping != "other" {
+		t.Errorf("it keeps %v and logs %v, want the row of the other cache and one command", kept, marks)
 	}
 }

@@ -22,15 +22,9 @@ const (
 	clearWithin = 200 * time.Millisecond
 )
 
-// Log is the part of the replicated log that the task reads.
-type Log interface {
-	View(f func(*fsm.State))
-	Watch(table, key string) (wake <-chan struct{}, stop func())
-}
-
 // Task follows the prefixes of all caches while this node leads. Its methods may be called from any goroutine.
 type Task struct {
-	log     Log
+	log     leader.Log
 	targets map[string]*rediscache.Target
 	logger  *slog.Logger
 
@@ -42,7 +36,7 @@ type Task struct {
 type place struct{ target, prefix string }
 
 // New returns a task, and starts nothing.
-func New(log Log, targets map[string]*rediscache.Target, logger *slog.Logger) *Task {
+func New(log leader.Log, targets map[string]*rediscache.Target, logger *slog.Logger) *Task {
 	return &Task{log: log, targets: targets, logger: logger, watchers: map[place]*watcher{}}
 }
 

@@ -52,7 +52,7 @@ func (b *batchSteps) take(ctx context.Context) (more bool) {
 	turns := b.dueTurns()
 	var running sync.WaitGroup // a Redis that hangs must not hold up the other ones
 	for _, t := range turns {
-		running.Go(func() { t.rest = b.RemoveAgain(ctx, t.rows()) })
+		running.Go(func() { t.rest = b.remove(ctx, t.rows()) })
 	}
 	running.Wait()
 

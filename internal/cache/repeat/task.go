@@ -30,13 +30,14 @@ const (
 	backlogMax = 2 * fsm.EventsBatchMax
 )
 
+// Remove delivers the rows of a batch, and returns those that need events: see outbox.Task.RemoveAgain.
+type Remove func(ctx context.Context, rows []fsm.RowRef) (rest []fsm.RowRef)
+
 // Task repeats deliveries while this node leads. Its methods may be called from any goroutine, also within Log.View.
 type Task struct {
-	// RemoveAgain delivers the rows of batches: see outbox.Task.RemoveAgain. Set it before Run, unless nobody logs batches.
-	RemoveAgain func(ctx context.Context, rows []fsm.RowRef) (rest []fsm.RowRef)
-
 	log     leader.Log
 	servers map[string]Source
+	remove  Remove
 	logger  *slog.Logger
 
 	sources atomic.Pointer[map[string]*source] // of the present term
@@ -50,8 +51,8 @@ type delay struct {
 }
 
 // New returns a task, and starts nothing.
-func New(log leader.Log, sources map[string]Source, logger *slog.Logger) *Task {
-	t := &Task{log: log, servers: sources, logger: logger}
+func New(log leader.Log, sources map[string]Source, remove Remove, logger *slog.Logger) *Task {
+	t := &Task{log: log, servers: sources, remove: remove, logger: logger}
 	t.sources.Store(&map[string]*source{})
 	return t
 }

@@ -105,12 +105,11 @@ func TestSteps_WaitForWhatCanReadTheOldRow(t *testing.T) {
 				time.AfterFunc(5*s, func() { _, _ = log.Propose(ctx, fsm.Op{Command: fsm.EnqueueEvents{Events: []fsm.RowRef{row}}}) })
 				time.AfterFunc(5*s, func() { logBatch(t, log.Log, `["2"]`) })
 				var batched []time.Duration
-				task := New(log, sources, slog.New(slog.DiscardHandler))
-				task.RemoveAgain = func(context.Context, []fsm.RowRef) []fsm.RowRef {
+				remove := func(context.Context, []fsm.RowRef) []fsm.RowRef {
 					batched = append(batched, time.Since(log.began))
 					return nil
 				}
-				_ = task.Run(ctx)
+				_ = New(log, sources, remove, slog.New(slog.DiscardHandler)).Run(ctx)
 				for kind, repeats := range map[string][]time.Duration{"row": log.delivered[1:], "batch": batched} {
 					if !slices.EqualFunc(repeats, c.want, func(got, want time.Duration) bool { return got >= want && got <= want+late }) {
 						t.Errorf("the %s was repeated at %v, want %v", kind, repeats, c.want)
@@ -131,8 +130,8 @@ func logBatch(t *testing.T, log *solo.Log, keys ...string) {
 func leadFor(t *testing.T, log *deliveringLog, d time.Duration, remove func(rows []fsm.RowRef) (rest []fsm.RowRef)) {
 	ctx, stop := context.WithTimeout(t.Context(), d)
 	defer stop()
-	task := New(log, map[string]Source{"main": {Primary: &fakeServer{}}}, slog.New(slog.DiscardHandler))
-	task.RemoveAgain = func(_ context.Context, rows []fsm.RowRef) []fsm.RowRef { return remove(rows) }
+	removeAgain := func(_ context.Context, rows []fsm.RowRef) []fsm.RowRef { return remove(rows) }
+	task := New(log, map[string]Source{"main": {Primary: &fakeServer{}}}, removeAgain, slog.New(slog.DiscardHandler))
 	_ = task.Run(ctx)
 }
 

@@ -191,3 +191,8 @@ func (t *Tables) Split(ctx context.Context, m *mapping.Mapping, part mysql.Part)
 	}
 	return x.position(middle), err
 }
+
+// ReadWindows returns no chunks, because the windows of several tables cannot be read in one statement.
+func (t *Tables) ReadWindows(context.Context, *mapping.Mapping, []mysql.Window) ([]mysql.Chunk, error) {
+	return nil, nil
+}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -109,9 +108,3 @@ func (c *check) whileBehind(_ context.Context, call func() error) error {
 		}
 	}
 }
-
-// NoDeliveries is the memory of deliveries for a comparison without a cluster.
-type NoDeliveries struct{}
-
-// Recent reports that no change of the row was delivered.
-func (NoDeliveries) Recent(fsm.RowRef, uint64) (touched, covered bool) { return false, true }
