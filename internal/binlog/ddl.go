@@ -51,7 +51,6 @@ func (s *Stream) replan(ctx context.Context, known map[tableName]*shape) error {
 		}
 	}
 
-	p.allowLongKeys(s.request.KeyBytesMax)
 	s.past.follow(&p)
 	for name, t := range p.tables {
 		if former := s.tables[name]; former != nil && former.describedBy == t.describedBy {

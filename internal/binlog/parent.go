@@ -91,8 +91,8 @@ type Children struct {
 }
 
 // Children looks up the keys of the rows that refer to some parents of a mapping. The changes of those must be visible. A row that
-// cannot have a key is left out, because its own change has reported that. keyBytesMax is as in [Request].
-func (s *Server) Children(ctx context.Context, name string, rule *mapping.Mapping, q mysql.ChildQuery, keyBytesMax int) (Children, error) {
+// cannot have a key is left out, because its own change has reported that.
+func (s *Server) Children(ctx context.Context, name string, rule *mapping.Mapping, q mysql.ChildQuery) (Children, error) {
 	rows, err := s.source.Children(ctx, rule, q)
 	if err != nil {
 		return Children{}, err
@@ -100,7 +100,7 @@ func (s *Server) Children(ctx context.Context, name string, rule *mapping.Mappin
 
 	var found changes
 	for i, row := range rows {
-		found.addRow(followed{name: name, rule: rule, keyBytesMax: keyBytesMax}, row.Key)
+		found.addRow(followed{name: name, rule: rule}, row.Key)
 
 		// A row with long keys may need several events, and the log takes only so many at once.
 		if max(i+1, len(found.keys)) >= q.Limit {

@@ -154,8 +154,6 @@ type followed struct {
 	key  []mapping.Column
 	uses []string // all columns of the table on which its values depend
 
-	keyBytesMax int // see Request
-
 	ignores []string // the columns whose changes do not count: see shape.ignorable
 
 	parent *mapping.List // if the table has parents of the mapping; key is then what their children refer to
@@ -240,15 +238,6 @@ func (p *plan) addAll(ctx context.Context, rules map[string]*mapping.Mapping) er
 		}
 	}
 	return p.track(ctx)
-}
-
-// allowLongKeys sets the limit for the row keys of all mappings.
-func (p *plan) allowLongKeys(bytesMax int) {
-	for _, t := range p.tables {
-		for i := range t.mappings {
-			t.mappings[i].keyBytesMax = bytesMax
-		}
-	}
 }
 
 // add watches the table of a mapping, and all from which changes cascade into it.

@@ -55,7 +55,6 @@ type Request struct {
 	IsShard func(spec mapping.Spec, table mapping.TableName) bool
 
 	KeysMax, HeldMax, HeldKeysMax int // in a batch; the last is for all held transactions together
-	KeyBytesMax                   int // of the key of an event, if that is more than fsm.PKBytesMax
 }
 
 // Batch has what a stream has read since the batch before.
@@ -117,17 +116,16 @@ func (c *changes) addRow(m followed, cells []mapping.Cell) (why string) {
 	}
 
 	cells = m.rule.WithShard(cells, m.label)
-	limit := max(m.keyBytesMax, fsm.PKBytesMax)
 	tuple, why := m.rule.RowKey(cells)
 	if tuple != nil {
 		key := m.rule.EventKey(tuple)
-		if why = m.rule.WhyNoEvent(key, limit); why == "" {
+		if why = m.rule.WhyNoEvent(key, fsm.VeryLongPKBytesMax); why == "" {
 			c.keys = append(c.keys, m.keyOf(key))
 			return ""
 		}
 	}
 
-	for _, key := range m.rule.UsableEventKeys(cells, limit) {
+	for _, key := range m.rule.UsableEventKeys(cells, fsm.VeryLongPKBytesMax) {
 		c.keys = append(c.keys, Key{Mapping: m.name, Key: key})
 	}
 	return why

@@ -64,7 +64,7 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 		}
 
 		query := mysql.ChildQuery{Of: f.of, Parents: f.values, Limit: capacity + 1}
-		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query, fsm.VeryLongPKBytesMax)
+		children, err := s.server.Children(ctx, f.mapping, s.rules[f.mapping], query)
 		switch {
 		case err != nil: // the fan-out reports it
 			s.lookupsAfter = time.Now().Add(lookupsRest)
@@ -291,7 +291,7 @@ func (f *fanOutWorker) read(ctx context.Context, due []fsm.FanOut, limit int) ([
 		}
 
 		query.Limit = limit + 1
-		children, err := f.server.Children(ctx, f.name, f.rule, query, fsm.VeryLongPKBytesMax)
+		children, err := f.server.Children(ctx, f.name, f.rule, query)
 		if err == nil && children.Cursor != nil {
 			f.together = len(pages) / 2
 			continue
@@ -339,7 +339,7 @@ func (f *fanOutWorker) readPage(ctx context.Context, x fsm.FanOut, limit int) (p
 
 	query := mysql.ChildQuery{Of: of, Parents: [][]string{values}, Limit: limit, Paged: true}
 	_ = json.Unmarshal([]byte(x.Cursor), &query.After) // without a cursor, the pass begins
-	children, err := f.server.Children(ctx, f.name, f.rule, query, fsm.VeryLongPKBytesMax)
+	children, err := f.server.Children(ctx, f.name, f.rule, query)
 
 	page = fsm.FanOutPage{Parent: x.Parent, Token: x.Token, From: x.Cursor}
 	if children.Cursor != nil {

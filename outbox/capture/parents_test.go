@@ -333,7 +333,7 @@ func TestParents_PagesFollowAPrimaryKeyOfSeveralColumns(t *testing.T) {
 	query := mysql.ChildQuery{Of: rule.Parents()[0], Parents: [][]string{{"1"}}, Limit: 7, Paged: true}
 	seen := map[string]bool{}
 	for pages := 1; ; pages++ {
-		children := must(w.server.Children(t.Context(), "articles", rule, query, 0))
+		children := must(w.server.Children(t.Context(), "articles", rule, query))
 		for _, key := range children.Keys {
 			seen[key.Key] = true
 		}
@@ -358,7 +358,7 @@ func TestParents_PagesContinuePastChildrenWithoutAKey(t *testing.T) {
 	query := mysql.ChildQuery{Of: rule.Parents()[0], Parents: [][]string{{"1"}}, Limit: 7, Paged: true}
 	var keysPerPage []int
 	for range 10 {
-		children := must(w.server.Children(t.Context(), "articles", rule, query, 0))
+		children := must(w.server.Children(t.Context(), "articles", rule, query))
 		keysPerPage = append(keysPerPage, len(children.Keys))
 		if query.After = children.Cursor; query.After == nil {
 			break

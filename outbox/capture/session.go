@@ -139,7 +139,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 
 	s.rules = s.compile()
 	request := binlog.Request{Reader: s.id(), From: s.assignment.position, Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema, Images: s.takesImages(),
-		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax, KeyBytesMax: fsm.VeryLongPKBytesMax}
+		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax}
 
 	// After a gap, begin at the head. Reconciliations, which are requested below, cover the missed changes.
 	gap := s.gapReason
