@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -120,8 +121,11 @@ func (f *fake) Status(context.Context) api.Cluster {
 func (f *fake) AdmitNode(context.Context, string) error  { return f.removed }
 func (f *fake) RemoveNode(context.Context, string) error { return f.removed }
 func (f *fake) Transfer(context.Context) error           { return f.removed }
-func (f *fake) TransferTo(context.Context, string) error { return f.removed }
-func (f *fake) FinishUpgrade(context.Context) error      { return f.removed }
+func (f *fake) TransferTo(_ context.Context, id string) error {
+	return cmp.Or[error](f.removed, &replica.RefusedError{Code: string(api.CodeNodeNotFound), Detail: "the cluster knows no node " + id})
+}
+
+func (f *fake) FinishUpgrade(context.Context) error { return f.removed }
 
 func (*fake) Ports() map[string]string                            { return nil }
 func (*fake) PortWithin() time.Duration                           { return time.Second }

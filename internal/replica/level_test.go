@@ -31,7 +31,7 @@ var withNewOptionalField = fsm.PutMapping{Name: "m", Succession: &fsm.Succession
 func wantNoNewField(t *testing.T, n *node) {
 	t.Helper()
 	n.View(func(s *fsm.State) {
-		if m, exists := s.Mapping("m"); !exists || m.Residue.OtherExpiry {
+		if m, exists := s.Mapping("m"); !exists || m.Residue != nil {
 			t.Errorf("got %+v, want a mapping without the field that the last release cannot read", m)
 		}
 	})

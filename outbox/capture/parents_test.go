@@ -185,13 +185,13 @@ func TestParents_ManyChildrenHoldNothingBackAndOutlastTheLeader(t *testing.T) {
 	}
 }
 
-// This task knows no level, so an event holds 512 bytes. The key columns are too long for that together, and each child needs three events.
+// An event holds 8 KiB. The key columns are too long for that together, and each child needs three events.
 func TestParents_ChildrenWithSeveralEventsEachFitIntoTheLog(t *testing.T) {
 	t.Parallel()
 	const children = 700
 	w := newWorld(t, usersTable, fill("users", 2), articlesTable, fill("articles", children),
-		"ALTER TABLE articles ADD a VARCHAR(255) BINARY, ADD b VARCHAR(255) BINARY, ADD c VARCHAR(255) BINARY",
-		"UPDATE articles SET a = RPAD(id, 255, 'x'), b = a, c = a")
+		"ALTER TABLE articles ADD a VARCHAR(3000) BINARY, ADD b VARCHAR(3000) BINARY, ADD c VARCHAR(3000) BINARY",
+		"UPDATE articles SET a = RPAD(id, 3000, 'x'), b = a, c = a")
 	spec := withParent("users", map[string]string{"user_id": "id"}, "name")
 	spec.Mode, spec.Key, spec.Keys, spec.KeyColumns = mapping.Invalidate, "", []string{"a:{a}", "b:{b}", "c:{c}"}, []string{"a", "b", "c"}
 	w.put(spec)
