@@ -33,7 +33,7 @@ func TestSurvey_ChecksTheTemplatesOfAFile(t *testing.T) {
 	check(users+", products: {adopt: ['p{id}x'], exclude: [version], prefixes: ['search:']}, mirror: {table: users}", 65,
 		"p{id}x products 51 50 1 1 name (1)", "usr:{id} users 0 0", "Not covered by the file: product:ranking (1 key)",
 		"products: 1 key without a row (p900x) will stay unless you approve", "At risk:", "search:* (1 key): each change",
-		"Protected:", "users: 4 keys without a row (user:lock, user:next_id, user_cart_7, user_session_*) will stay, because",
+		"Protected:", "users: 4 keys without a row (user:lock, user:next_id, user_cart_7, user_session_*) will stay unless you approve",
 		"mirror was not checked", "!"+sessionID)
 	check("products: {adopt: ['p{id}x'], exclude: [version, name], keep: ['p9*']}", 0, "none of the examined keys at risk")
 

@@ -106,14 +106,16 @@ func TestOrphans_DataThatExistsOnlyInRedisOutlivesRepairs(t *testing.T) {
 	plan.Want(t, 0) // after a failed adoption, the barrier would only say that the cache does not exist
 	w.awaitBarrier("users", nil)
 	w.wantKept(append(others, "user:reader900")...)
-	plan.Want(t, 0, "user:lock, user:next_id, user_cart_7, user_session_*) will stay", "(user:reader900) will stay unless you approve", "!"+sessionID)
+	plan.Want(t, 0, "5 keys without a row", "will stay unless you approve", "!"+sessionID)
 
-	// The deletion of user:reader5 must not take the key of the other template with it.
+	// The deletion of user:reader5 must not take the key of the other template with it. A later deploy has stored user:reader6.
 	w.set("user_reader5", "a lock")
+	w.set("user:reader6", "v2|"+account(6))
 	w.exec("TRUNCATE shop.users")
 	w.awaitQuestion("users", "keys without a row")
-	w.wantKept("user:reader1", "user:reader900")
-	w.want("quiesce cache add users --keep user:reader900", 0)
+	w.wantKept(append(others, "user:reader1", "user:reader900")...)
+	w.want("quiesce cache add users --keep user:reader900 --keep user:next_id --keep user:lock --keep 'user_cart_*' --keep 'user_session_*' "+
+		"--keep user_reader5", 0)
 	w.awaitBarrier("users", w.answerCarefully)
 	w.wantGone(keysOf("user:reader%d", 1, rows)...)
 	w.wantKept(append(others, "user:reader900", "user_reader5")...)
@@ -255,7 +257,7 @@ func TestOrphans_StayProtectedWhenAColdCacheGetsATemplate(t *testing.T) {
 	const apply = `echo "caches: {products: {%s}}" | quiesce apply --yes --show-rows -f -`
 	const protected = "(product:900) will stay, because"
 	w.fill("product:%d", product)
-	w.set("product:900", "a token")
+	w.setHash("product:900", "token", "a1")
 	w.want(fmt.Sprintf(apply, "adopt: ['product:{id}']"), 0, protected)
 
 	must(t, w.redis.Client.Del(t.Context(), keysOf("product:%d", 1, rows)...).Err())

@@ -167,8 +167,7 @@ func (m *Mapping) fit(t *template, key string) (tuples [][]string, free int) {
 // Match is one way to read a key.
 type Match struct {
 	Tuple    []string
-	Template int  // the position in [Spec.Templates]
-	Compared bool // see Spec.Compare
+	Template int // the position in [Spec.Templates]
 }
 
 // Matches returns all templates that fit a key as well as that of [Mapping.Parse], which comes first. There are several if they
@@ -189,7 +188,7 @@ func (m *Mapping) Matches(key string) (all []Match) {
 		for _, tuple := range tuples {
 			isListed := slices.ContainsFunc(all, func(x Match) bool { return x.Template == t.declared && slices.Equal(x.Tuple, tuple) })
 			if !isListed {
-				all = append(all, Match{Tuple: tuple, Template: t.declared, Compared: t.compared})
+				all = append(all, Match{Tuple: tuple, Template: t.declared})
 			}
 		}
 	}

@@ -183,10 +183,8 @@ func (f *OrphanFinder) classify(ctx context.Context, keys []string) error {
 	}
 
 	for i, value := range values {
-		// A repair reads the whole value, and the beginning of a row looks like something else. An account that may not peek at
-		// a string gets no bytes.
-		isIncomplete := IsCut(value) || sizeOf(value) == 0
-		if isIncomplete && value.Type == f.rule.Spec().Encoding.Type() {
+		// An account that may not peek at a string gets no bytes.
+		if sizeOf(value) == 0 && value.Type == f.rule.Spec().Encoding.Type() {
 			whole, err := f.target.Read(ctx, []rediscache.KeyRequest{{Key: keys[i], Type: value.Type}})
 			if err != nil {
 				return &TargetError{err}
