@@ -157,3 +157,32 @@ func TestAdopt_EachDoubtAboutAPrefixIsToldAndARepairEmptiesIt(t *testing.T) {
 		t.Error("the repair has left a key with the prefix")
 	}
 }
+
+func TestAdopt_CacheWithParentsComparesItsOwnColumns(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec("ALTER TABLE shop.categories ADD name VARCHAR(20) DEFAULT 'Lamps'")
+	nested := func(id int) string {
+		return fmt.Sprintf(`{"id":%d,"name":"Product number %[1]d.","version":1,"category":{"id":%d,"name":"Lamps"}}`, id, 1+id%4)
+	}
+	w.fill("product:%d", nested)
+	w.fill("joined:%d", func(id int) string { return fmt.Sprintf(`{"id":%d,"name":"Lamps","version":1}`, id) })
+
+	w.want(adoptProducts, 0, "compared with the columns id, name, version")
+	w.await("quiesce cache status products --check", 0)
+	w.want("quiesce cache add products --parent categories", 0, "!compare:")
+	w.want("quiesce cache adopt products --target cache --name joined --key 'joined:{id}' --parent categories", 0,
+		"compared with the columns id, version")
+	w.await("quiesce cache status --check", 0)
+
+	w.set("product:7", productAt(7, 0))
+	w.set("joined:7", `{"id":7,"name":"Lamps","version":0}`)
+	w.awaitGone("product:7", "joined:7")
+	w.wantKept(keysOf("product:%d", 8, rows)...)
+	w.wantKept(keysOf("joined:%d", 8, rows)...)
+
+	// A value that equals its row is not spared, because its parent may be old.
+	w.exec("UPDATE shop.categories SET name = 'Lights' WHERE id = 1")
+	w.awaitGone("product:8", "joined:8")
+}

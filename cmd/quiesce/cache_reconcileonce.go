@@ -226,6 +226,7 @@ func (p *onceServers) readSpec(file string) (err error) {
 func (p *onceServers) expectOwnBytes() {
 	if s := &p.spec; len(s.Compare) > 0 {
 		s.Mode, s.Key, s.Keys, s.Compare = mapping.WriteIfPresent, "", s.Compare, nil
+		s.Parents = nil
 		if s.Fold == mapping.FoldBoth {
 			s.Fold = mapping.FoldLower
 		}

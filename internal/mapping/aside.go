@@ -124,6 +124,7 @@ func (m *Mapping) resolveCompared(byName map[string]Column) {
 
 // ShowsRow reports whether each column of the table is in the value or in its key. Otherwise an application may have made the
 // value from a column that cannot be compared, as it does when it caches only rows that are not marked as deleted.
+// It is false with parents, because a value that equals its row may still have an old parent.
 func (m *Mapping) ShowsRow() bool { return m.showsRow }
 
 // omits reports whether a column of the table is neither in the compared values nor in all of their keys.

@@ -114,7 +114,7 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 		return nil, err
 	}
 	m.nameColumns()
-	m.showsRow = !slices.ContainsFunc(columns, m.omits)
+	m.showsRow = len(spec.Parents) == 0 && !slices.ContainsFunc(columns, m.omits)
 	m.deriveTableKey()
 	m.deriveCompared()
 	return m, nil

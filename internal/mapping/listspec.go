@@ -142,6 +142,9 @@ func (s Spec) validateLists(f *faults) {
 	for i, c := range s.Columns {
 		fields[i] = c.Field()
 	}
+	if len(s.Compare) > 0 { // the application names the parts of its values
+		fields = nil
+	}
 	for i, l := range s.Lists() {
 		var own faults
 		if l.validateSize(&own); l.As != "" || s.Group == nil {

@@ -71,8 +71,6 @@ func (s Spec) validateParents(f *faults) {
 		f.add("parents", "%s", ParentsNeedBinlog)
 	case s.Group != nil:
 		f.add("parents", "cannot be combined with group")
-	case len(s.Compare) > 0:
-		f.add("compare", "cannot be combined with parents, whose part of an application's value Quiesce cannot read; remove compare")
 	case s.writes() && s.Encoding != JSON && s.Encoding != Hash:
 		f.add("parents", "needs encoding json or hash")
 	}

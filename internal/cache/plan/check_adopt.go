@@ -99,7 +99,7 @@ func (d *checking) adoptType(found []adopt.Template) {
 // adoptValues has those templates compared whose values have the columns of the first one that can be read.
 func (d *checking) adoptValues(found []adopt.Template) {
 	s := &d.spec
-	if len(s.Embed)+len(s.Parents) > 0 || len(mapping.PrimaryKeyOf(columnsOf(d.table))) == 0 {
+	if len(s.Embed) > 0 || !d.mayCompare() || len(mapping.PrimaryKeyOf(columnsOf(d.table))) == 0 {
 		return
 	}
 
@@ -163,9 +163,11 @@ func (d *checking) addLocalTimes(columns []mapping.ColumnSpec) {
 	}
 }
 
-// canCompare reports whether a column of the values should be compared. That it differs is no reason against that.
+// canCompare reports whether a column of the values should be compared. That it differs is no reason against that, unless a parent
+// can explain the difference.
 func (d *checking) canCompare(c forms.SampledColumn) bool {
-	return c.Understood() && !slices.Contains(d.exclude, c.Spec.Name)
+	isAmbiguous := c.Differing > 0 && d.mayBeOfParent(c.Spec.Name)
+	return c.Understood() && !isAmbiguous && !slices.Contains(d.exclude, c.Spec.Name)
 }
 
 // noteValues says what is compared and what is not, and all that the examined keys show against the cache.

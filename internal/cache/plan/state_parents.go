@@ -46,7 +46,7 @@ func (d *stating) keepParents(present []mapping.Parent) {
 			p.Columns = nil
 		}
 	}
-	if len(d.spec.Parents) > 0 && len(d.spec.Compare) > 0 { // a value that equals its row may still have an old parent
+	if len(d.spec.Compare) > 0 && !d.mayCompare() {
 		d.spec.Compare = nil
 		d.spec.Columns = nil
 	}
@@ -199,4 +199,14 @@ func withDistinctNames(parents []mapping.Parent) []mapping.Parent {
 		}
 	}
 	return parents
+}
+
+// mayCompare reports whether the plan may choose values to compare. The last release cannot do that for a cache with parents, and a
+// choice that nobody has asked for must not finish an upgrade.
+func (d *draft) mayCompare() bool { return len(d.spec.Parents) == 0 || d.isUpgraded }
+
+// mayBeOfParent reports whether the member of a value that has the name of a column may hold a parent, or a column of one.
+func (d *draft) mayBeOfParent(column string) bool {
+	hasColumn := func(t valueTable) bool { return t.isParent && t.column(column).Name != "" }
+	return slices.Contains(d.spec.ReferringColumns(), column) || slices.ContainsFunc(d.valueTables(), hasColumn)
 }
