@@ -11,7 +11,7 @@ type CacheRequest struct {
 	Key      string   `json:"key,omitempty" doc:"Template of the keys, such as order:{id}. Default: the name and the primary key"`
 	Escape   string   `json:"escape,omitempty" doc:"percent encodes a separator within a text of a key, none does not. Default: percent for new keys without a given template"`
 	Encoding string   `json:"encoding,omitempty" doc:"json, which is the default, or hash"`
-	Way      string   `json:"way,omitempty" doc:"How changes arrive: binlog, trigger or outbox. Default: binlog if the source has an account for it"`
+	Way      string   `json:"way,omitempty" doc:"How changes arrive: binlog, trigger, outbox or direct. Default: binlog if the source has an account for it"`
 	Columns  []string `json:"columns,omitempty" doc:"Columns of the value, or * for all that are neither excluded nor look secret. Default: *"`
 	Exclude  []string `json:"exclude,omitempty" doc:"Columns to leave out; those of an embedded table or a parent as TABLE.COLUMN"`
 	Embed    []string `json:"embed,omitempty" doc:"Tables whose rows the value includes, each as TABLE or TABLE:COLUMN. One empty name means none"`

@@ -26,7 +26,7 @@ type MappingSpec struct {
 	Fold          string             `json:"fold,omitempty" enum:"lower,both" doc:"Required if a key column's collation ignores case. lower: keys have its text in lower case. both, in mode invalidate: the key with the text as it is stored is removed too"`
 	Escape        string             `json:"escape,omitempty" enum:"percent,none" doc:"percent encodes a separator within a text of a key; with none, such a row has no key. Absent: the mapping keeps its setting"`
 	OwnsPrefix    bool               `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. A cache that Quiesce writes needs it to delete keys without a row. In mode invalidate, it spares you their approval"`
-	Way           string             `json:"way,omitempty" enum:"binlog,trigger,outbox" doc:"How changes of the table arrive; outbox means that applications report them. Absent: the mapping keeps its capture method"`
+	Way           string             `json:"way,omitempty" enum:"binlog,trigger,outbox,direct" doc:"How changes of the table arrive; outbox means that applications report them, and direct that they do so after their commits. Absent: the mapping keeps its capture method"`
 	Embed         []MappingEmbed     `json:"embed,omitempty" doc:"Rows of other tables that the value includes, read in one snapshot with their parent"`
 	Group         *MappingGroup      `json:"group,omitempty" doc:"Makes one value of all rows that share the key columns"`
 

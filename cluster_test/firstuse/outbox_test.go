@@ -72,6 +72,11 @@ func TestOutbox_SQLCanBeLeftToAnAdministrator(t *testing.T) {
 
 	u.exec(printedSQL(printed))
 	u.await("quiesce cache add items --way outbox", 0)
+	u.await("quiesce cache wait items", 0)
+
+	// The outbox does not show that the application reports every change of the first cache.
+	u.want("quiesce cache add orders && quiesce cache wait orders", 1, "quiesce cache add orders --way outbox")
+	u.want("quiesce cache add orders --way outbox", 0)
 	u.await("quiesce cache wait", 0)
 }
 

@@ -100,7 +100,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.DurationVar(&asked.ttl, "ttl", 0, "time after which keys expire (default never)")
 	flags.StringVar(&asked.source, "source", "", sourcesUsage)
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
-	flags.StringVar(&asked.way, "way", "", "where changes come from: binlog, trigger, outbox if your application reports them, or direct if it does so without an outbox table")
+	flags.StringVar(&asked.way, "way", "", "where changes come from: binlog, trigger, outbox if your application reports them, or direct if it does so after its commits")
 	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "confirm that no other program uses keys that match the template (default: true for a write-through cache of JSON or hashes, if Redis has none yet)")
 	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "do not schedule a daily reconciliation")
 	flags.BoolVar(&asked.noRefill, "no-refill", false, "do nothing if the cache is unchanged and was backfilled before, instead of comparing it again")
@@ -269,9 +269,6 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 		Escape: asked.escape, Force: asked.force, Overwrite: asked.overwrite, Refill: !asked.noRefill, Adopt: asked.adopt,
 		TakeOver: asked.takeOver, SkipTables: asked.skipTables, Zone: asked.zone, Typed: asked.typed, Exclude: asked.exclude, Renamed: asked.renamed}
 
-	if asked.way == api.WayDirect { // the source decides whether the way outbox has a table
-		r.Way = mapping.WayOutbox
-	}
 	if strings.Contains(r.Source, ",") {
 		r.Sources = strings.Split(strings.ReplaceAll(r.Source, " ", ""), ",")
 		r.Source = ""

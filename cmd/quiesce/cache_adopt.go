@@ -86,7 +86,7 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags.StringVar(&asked.source, "source", "", sourcesUsage)
 	flags.StringSliceVar(&asked.skipTables, "skip-tables", nil, skipTablesUsage)
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
-	flags.StringVar(&asked.way, "way", "", "how changes arrive: binlog, trigger, or outbox if your application reports them")
+	flags.StringVar(&asked.way, "way", "", "how changes arrive: binlog, trigger, or outbox or direct if your application reports them")
 	flags.StringVar(&asked.dsn, "mysql", "", "account that creates the triggers, if the capture method needs them ($"+envDSN+")")
 	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "confirm that every key of these forms is a cache, so that one without a row is deleted without your approval")
 	flags.StringArrayVar(&asked.keep, "keep", nil, keepUsage)

@@ -71,7 +71,8 @@ func (a *addition) awaitFill(ctx context.Context) error {
 			thousands(last.Counts.NotCached), text.Count(last.Counts.Rows, "row"))
 		return a.adviseMemory(&exitError{exitFailed, full})
 	}
-	isDirectAsAsked := a.asked.way == api.WayDirect && end.Cache.Reason == api.CacheDirectEvents // such a cache is never current
+	wantsDirect := a.asked.way == api.WayDirect || a.spec.Way == mapping.WayDirect
+	isDirectAsAsked := wantsDirect && end.Cache.Reason == api.CacheDirectEvents // such a cache is never current
 	if !end.Current && !isDirectAsAsked && !onlyOrphansLeft && !spottedOrphan(end.Cache) && !keepsOrphans(end.Cache) {
 		a.explainDead(ctx, &end.Cache)
 		return advise(errors.New(end.Cache.Why), "%s", end.Cache.Next)

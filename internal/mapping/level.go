@@ -7,7 +7,7 @@ const LevelNewest = 11
 func (s Spec) MinLevel() int {
 	keepsWrittenKeys := len(s.Keep) > 0 && (s.Mode == WriteThrough || s.Mode == WriteIfPresent)
 	comparesWithParents := len(s.Compare) > 0 && len(s.Parents) > 0
-	if keepsWrittenKeys || comparesWithParents {
+	if keepsWrittenKeys || comparesWithParents || s.Way == WayDirect {
 		return LevelNewest
 	}
 	return 0

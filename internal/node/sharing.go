@@ -46,7 +46,7 @@ func (s sharing) observe(f *health.Facts) {
 	if f.Way.Name == api.WayBinlog {
 		account = reach.BinlogAccount
 	}
-	if s.prober.LacksAccount(m.Source, account) {
+	if f.Spec.Way != mapping.WayDirect && s.prober.LacksAccount(m.Source, account) {
 		f.LacksAccount = "the leader's configuration lacks sources." + m.Source + "." + account + ".dsn, which other nodes have"
 	}
 

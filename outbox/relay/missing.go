@@ -86,10 +86,13 @@ func (m *mover) noteUsers(ctx context.Context) error {
 	return m.need(ctx, sorted{}, marks)
 }
 
-// usersOfTable returns the caches of a source that do not follow the binary log.
+// usersOfTable returns the caches of a source whose changes may come through its outbox table.
 func usersOfTable(s *fsm.State, source string) (users []fsm.Mapping) {
 	s.Mappings("", func(record fsm.Mapping) bool {
-		if record.Source == source && !record.IsBeingRemoved() && mapping.SpecOf(record.Spec).Way != mapping.WayBinlog {
+		if record.Source != source || record.IsBeingRemoved() {
+			return true
+		}
+		if way := mapping.SpecOf(record.Spec).Way; way != mapping.WayBinlog && way != mapping.WayDirect {
 			users = append(users, record)
 		}
 		return true

@@ -21,7 +21,7 @@ func (t *Task) observeIncidents(f *Facts) {
 	for _, source := range m.AllSources() {
 		f.SourceIncident = cmp.Or(f.SourceIncident, t.Incident(fsm.ServerSource, source, busy))
 	}
-	if f.Way.Name != api.WayBinlog {
+	if f.Way.Name != api.WayBinlog && f.Way.Name != api.WayDirect {
 		f.OutboxIncident = t.OutboxIncident(m.Source)
 		f.SourceIncident = cmp.Or(f.SourceIncident, f.OutboxIncident)
 	}

@@ -60,9 +60,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		found.onlyLater = true
 		return f.withReconciliation(found)
 	case f.Way.Name == api.WayDirect:
-		why := "only applications report changes, so Quiesce cannot tell whether the cache has all of them; " +
-			"give source " + m.Source + " an outbox"
-		return cmp.Or(f.outOfMemory(), unknown(api.CacheDirectEvents, why, mapping.OutboxCommand(m.Source)))
+		return cmp.Or(f.outOfMemory(), f.directEvents())
 	case f.Way.Checked.IsZero() && f.Way.Doubt != "": // a check has failed, so waiting for one would not help
 		return unknown(api.CacheTableUnchecked, f.Way.Doubt, "")
 	case f.Way.Checked.IsZero():
@@ -71,6 +69,20 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return found
 	}
 	return nil
+}
+
+// directEvents returns why a cache of the way direct is never current.
+func (f *Facts) directEvents() *finding {
+	const why = "only applications report changes, so Quiesce cannot tell whether the cache has all of them; "
+	source := f.Mapping.Source
+	if f.Spec.Way != mapping.WayDirect {
+		return unknown(api.CacheDirectEvents, why+"give source "+source+" an outbox", mapping.OutboxCommand(source))
+	}
+
+	// No command helps before the application has changed.
+	advice := fmt.Sprintf("once your application reports them in its transactions, run %s --way outbox. If source %s has no outbox, first run %s",
+		f.addCommand(), source, mapping.OutboxCommand(source))
+	return unknown(api.CacheDirectEvents, why+advice, "")
 }
 
 // stopped returns why a cache leaves its keys to another one. It never advises to stop a cache that is at work.
@@ -138,7 +150,8 @@ func (f *Facts) fileRemark() string {
 // addCommand returns the command that declares the cache again as it is.
 func (f *Facts) addCommand() string {
 	command := "quiesce cache add " + f.Mapping.Name
-	if f.Way.Name == api.WayOutbox || f.Way.Name == api.WayDirect { // the default would give it another way
+	isReported := f.Way.Name == api.WayOutbox || f.Way.Name == api.WayDirect
+	if isReported && f.Spec.Way != mapping.WayDirect { // the default would give it another way
 		command += " --way outbox"
 	}
 	return command

@@ -117,6 +117,9 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 		}
 	}
 
+	if d.spec.Way == mapping.WayDirect {
+		d.note("warning", "only direct events report its changes, so its barriers are never true")
+	}
 	if check.Setup != nil {
 		for _, why := range check.Setup.Obstacles {
 			d.obstruct(api.ObstacleNotReady, why)

@@ -270,7 +270,8 @@ func (d *draft) masked(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
 
 // noteAdoption says what becomes of the keys that Redis has now.
 func (d *checking) noteAdoption() {
-	if d.spec.Way == mapping.WayOutbox && d.old != nil && len(d.old.UsedKeyColumns()) != len(d.spec.UsedKeyColumns()) {
+	isReported := d.spec.Way == mapping.WayOutbox || d.spec.Way == mapping.WayDirect
+	if isReported && d.old != nil && len(d.old.UsedKeyColumns()) != len(d.spec.UsedKeyColumns()) {
 		d.note("warning", "from now on your application must report old_key and new_key with the columns %s, or its events are refused",
 			strings.Join(d.spec.UsedKeyColumns(), ", "))
 	}

@@ -121,8 +121,11 @@ func (d *stating) chooseServers() (err error) {
 		usual = d.presentWay()
 	}
 	s.Way = cmp.Or(d.asked.Way, s.Way, usual)
-	if !slices.Contains([]string{mapping.WayBinlog, mapping.WayTrigger, mapping.WayOutbox}, s.Way) {
-		return invalid("the way must be binlog, trigger or outbox, not %q", s.Way)
+	if !slices.Contains(mapping.Ways, s.Way) {
+		return invalid("the way must be binlog, trigger, outbox or direct, not %q", s.Way)
+	}
+	if s.Way == mapping.WayDirect && !d.isUpgraded { // a script that has always passed it must not finish the upgrade
+		s.Way = mapping.WayOutbox
 	}
 	return nil
 }
