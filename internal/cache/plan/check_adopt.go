@@ -268,6 +268,13 @@ func (d *draft) masked(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
 	return columns
 }
 
+const afterOtherCapture = "changes may be missed while the capture method changes, so all keys that cannot be verified are invalidated gradually"
+
+// changesCapture reports whether the cache begins or ceases to follow the binary log, after which the leader repairs it.
+func (d *draft) changesCapture() bool {
+	return d.old != nil && (d.old.Way == mapping.WayBinlog) != (d.spec.Way == mapping.WayBinlog)
+}
+
 // noteAdoption says what becomes of the keys that Redis has now.
 func (d *checking) noteAdoption() {
 	isReported := d.spec.Way == mapping.WayOutbox || d.spec.Way == mapping.WayDirect
@@ -278,6 +285,8 @@ func (d *checking) noteAdoption() {
 	repair := "quiesce cache repair " + text.Shell(d.name)
 	if d.plan.ChangesShards {
 		d.note("existing", "tables join or leave the cache, so all keys that cannot be verified are invalidated gradually")
+	} else if d.changesCapture() {
+		d.note("existing", afterOtherCapture)
 	} else if d.plan.InvalidatesExisting {
 		d.note("existing", "the keys of all rows are invalidated once, gradually, unless a comparison shows that they are correct")
 	} else if d.spec.Opaque() && d.spec.HasValues() {
