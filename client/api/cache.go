@@ -119,7 +119,7 @@ type Comparison struct {
 	AgeMs          uint64 `json:"age_ms" doc:"Since its end"`
 	Rows           uint64 `json:"rows" doc:"That it compared"`
 	Different      uint64 `json:"different" doc:"Rows whose keys differed, and keys without a row"`
-	Repaired       bool   `json:"repaired" doc:"It repaired what differed"`
+	Repaired       bool   `json:"repaired" doc:"It repaired what differed, and those repairs have certainly reached Redis"`
 	Orphans        bool   `json:"orphans" doc:"It looked for keys without a row"`
 
 	UncheckedKeys uint64 `json:"unchecked_keys,omitempty" doc:"Keys that it took for stale without a comparison. They are not among the differences"`

@@ -180,7 +180,8 @@ func Differences(p api.Reconciliation) uint64 {
 	return n
 }
 
-// repairs returns the words that say how many of a reconciliation's differences it has repaired, or "" for none.
+// repairs returns the words that say for how many of its differences a reconciliation has enqueued repairs, or "" for none. Only
+// the status of the cache shows whether they were delivered.
 func repairs(p api.Reconciliation) string {
 	repaired := p.Counts.Repaired - min(p.Filled, p.Counts.Repaired)
 	if p.Keys != nil {
@@ -191,9 +192,9 @@ func repairs(p api.Reconciliation) string {
 	case repaired == 0 || differences == 0 || p.UncheckedKeys > 0:
 		return ""
 	case repaired >= differences:
-		return ", which it has repaired"
+		return ", for which it has enqueued repairs"
 	}
-	return fmt.Sprintf(", of which it has repaired %d", repaired)
+	return fmt.Sprintf(", and it has enqueued repairs for %d of them", repaired)
 }
 
 // Reconciliation says how far a reconciliation is, and what holds it up.

@@ -100,6 +100,9 @@ func (f *Facts) lastComparison() *api.Comparison {
 	out := &api.Comparison{Reconciliation: c.Reconciliation, AgeMs: f.NowMs - c.FinishedAt, Rows: c.Rows, Repaired: c.Repaired,
 		Orphans: c.Orphans, Different: c.Different - min(c.Different, c.Unchecked.Rows), UncheckedKeys: c.Unchecked.Keys,
 		ValuesUnread: f.Spec.Mode == mapping.Invalidate && !f.comparesValues()}
+	if c.Repaired && c.Different > 0 {
+		out.Repaired = f.hasDeliveredRepairs()
+	}
 	if out.ValuesUnread && c.Unchecked.Rows == 0 { // an earlier release did not count them apart
 		out.Different = c.OrphansLeft
 	}

@@ -17,10 +17,16 @@ const pendingExaminedMax = 1_000
 // residueIsGone reports whether all rows were repaired, and those repairs delivered. Other programs may then use the former fields.
 func (f *Facts) residueIsGone() bool {
 	m := f.Mapping
-	if m.Residue == nil || m.Compared == nil || !m.Compared.Repaired || m.Miss != nil || m.Changed != "" {
+	if m.Residue == nil || m.Compared == nil || !m.Compared.Repaired || m.Changed != "" {
 		return false
 	}
-	if f.Unfinished.ID != 0 || f.State.Dead(m.Name) > 0 || f.State.Pending(m.Name) > pendingExaminedMax {
+	return f.Unfinished.ID == 0 && f.hasDeliveredRepairs()
+}
+
+// hasDeliveredRepairs reports whether the events of the last comparison have certainly reached Redis.
+func (f *Facts) hasDeliveredRepairs() bool {
+	m := f.Mapping
+	if m.Miss != nil || f.State.Dead(m.Name) > 0 || f.State.Pending(m.Name) > pendingExaminedMax {
 		return false
 	}
 
