@@ -33,3 +33,8 @@ func HasVeryLongKeys(rows []RowRef) bool {
 }
 
 func (r RowRef) isLong() bool { return len(r.PK) > PKBytesMax }
+
+// EventsOf returns the command that enqueues an event for each of some rows, however long their keys are.
+func EventsOf(rows []RowRef) EnqueueEvents {
+	return EnqueueEvents{Events: rows, LongKeys: HasLongKeys(rows), VeryLongKeys: HasVeryLongKeys(rows)}
+}

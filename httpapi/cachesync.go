@@ -166,7 +166,7 @@ func (s *Server) checkKey(ctx context.Context, b *api.CheckKey) (*answer[api.Key
 		return nil, err
 	}
 	names := rowNames{s: s, known: map[string]fsm.Mapping{}}
-	ref, err := names.ref(ctx, "body", b.Mapping, b.PK)
+	ref, err := names.wholeRef(ctx, "body", b.Mapping, b.PK)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +189,7 @@ func (s *Server) checkKey(ctx context.Context, b *api.CheckKey) (*answer[api.Key
 	if !b.Fix || lacksApproval || !differs(out.Body.Keys) {
 		return out, nil
 	}
-	r, err := s.propose(ctx, fsm.Op{Command: fsm.EnqueueEvents{Events: []fsm.RowRef{ref}}})
+	r, err := s.propose(ctx, fsm.Op{Command: fsm.EventsOf([]fsm.RowRef{ref})})
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func differs(keys []api.CachedKey) bool {
 
 type timelineQuery struct {
 	Mapping string `query:"mapping" required:"true" maxLength:"63"`
-	PK      string `query:"pk" required:"true" maxLength:"2048" doc:"A JSON array, in the order of the mapping's key columns"`
+	PK      string `query:"pk" required:"true" maxLength:"8192" doc:"A JSON array, in the order of the mapping's key columns"`
 }
 
 func (s *Server) keyTimeline(ctx context.Context, in *timelineQuery) (*answer[api.KeyTimeline], error) {
@@ -223,7 +223,7 @@ func (s *Server) keyTimeline(ctx context.Context, in *timelineQuery) (*answer[ap
 	if err := s.fresh(ctx, api.Linearizable); err != nil {
 		return nil, err
 	}
-	ref, err := rowNames{s: s, known: map[string]fsm.Mapping{}}.ref(ctx, "query", in.Mapping, key)
+	ref, err := rowNames{s: s, known: map[string]fsm.Mapping{}}.wholeRef(ctx, "query", in.Mapping, key)
 	if err != nil {
 		return nil, err
 	}

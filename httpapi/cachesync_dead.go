@@ -105,7 +105,7 @@ func (s *Server) deadWanted(ctx context.Context, f api.DeadFilter) (deadFilter, 
 		return out, err
 	}
 	if len(f.PK) > 0 {
-		ref, err := names.ref(ctx, "body.filter", f.Mapping, f.PK)
+		ref, err := names.wholeRef(ctx, "body.filter", f.Mapping, f.PK)
 		if err != nil {
 			return out, err
 		}

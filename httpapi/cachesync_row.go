@@ -76,20 +76,29 @@ func (n rowNames) add(ctx context.Context, rows []fsm.RowRef, at int, e api.RowE
 
 func eventField(at int) string { return fmt.Sprintf("body.events[%d]", at) }
 
-// ref returns the row with a key.
+// ref returns the row with a key, under the name that its event in a request has.
 func (n rowNames) ref(ctx context.Context, field, mapping string, key []json.RawMessage) (fsm.RowRef, error) {
+	return n.refWithin(ctx, field, mapping, key, api.PKBytesMax)
+}
+
+// wholeRef returns the row with a key, under the name that its captured changes have. That name may be longer.
+func (n rowNames) wholeRef(ctx context.Context, field, mapping string, key []json.RawMessage) (fsm.RowRef, error) {
+	return n.refWithin(ctx, field, mapping, key, fsm.VeryLongPKBytesMax)
+}
+
+func (n rowNames) refWithin(ctx context.Context, field, mapping string, key []json.RawMessage, bytesMax int) (fsm.RowRef, error) {
 	m, err := n.mapping(ctx, mapping)
 	if err != nil {
 		return fsm.RowRef{}, err
 	}
-	canonical, err := n.s.cfg.Mappings.Key(ctx, m, key)
+	canonical, err := n.s.cfg.Mappings.Key(ctx, m, key, bytesMax)
 	switch {
 	case err != nil:
 		return fsm.RowRef{}, n.s.badKey(ctx, field, err)
 	case canonical == "":
 		return fsm.RowRef{}, n.s.badKey(ctx, field, &InvalidError{Faults: []api.Fault{{Field: "pk", Reason: "contains NULL, so it identifies no row"}}})
-	case len(canonical) > api.PKBytesMax:
-		return fsm.RowRef{}, overLimit(api.CodePKInvalid, field+fmt.Sprintf(".pk: has %d bytes", len(canonical)), api.PKBytesMax)
+	case len(canonical) > bytesMax:
+		return fsm.RowRef{}, overLimit(api.CodePKInvalid, field+fmt.Sprintf(".pk: has %d bytes", len(canonical)), uint64(bytesMax))
 	}
 	return fsm.RowRef{Mapping: mapping, PK: canonical}, nil
 }

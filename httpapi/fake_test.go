@@ -223,7 +223,7 @@ func (m *fakeMappings) Keys(ctx context.Context, record fsm.Mapping, e RowKeys) 
 		if len(key) == 0 || string(key[0]) == "null" {
 			continue
 		}
-		k, err := m.Key(ctx, record, key)
+		k, err := m.Key(ctx, record, key, api.PKBytesMax)
 		if err != nil {
 			return nil, err
 		}
@@ -261,14 +261,14 @@ func (m *fakeMappings) Reconciliation(ctx context.Context, record fsm.Mapping, a
 		if len(end.raw) == 0 {
 			continue
 		}
-		if *end.text, err = m.Key(ctx, record, end.raw); err != nil {
+		if *end.text, err = m.Key(ctx, record, end.raw, api.PKBytesMax); err != nil {
 			return "", "", &InvalidError{Faults: []api.Fault{{Field: end.field, Reason: "must be one integer"}}}
 		}
 	}
 	return from, to, nil
 }
 
-func (m *fakeMappings) Key(_ context.Context, _ fsm.Mapping, pk []json.RawMessage) (string, error) {
+func (m *fakeMappings) Key(_ context.Context, _ fsm.Mapping, pk []json.RawMessage, _ int) (string, error) {
 	var n int64
 	if len(pk) != 1 || json.Unmarshal(bytes.Trim(pk[0], `"`), &n) != nil {
 		return "", &InvalidError{Faults: []api.Fault{{Field: "pk", Reason: "must be one integer"}}}

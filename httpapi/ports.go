@@ -44,7 +44,7 @@ type Mappings interface {
 	// Inspect checks a specification in detail. Its faults are findings, not errors.
 	Inspect(ctx context.Context, name string, spec []byte) (api.MappingCheck, error)
 	// Key returns the canonical form of a key, or "" if it has a NULL and so identifies no row.
-	Key(ctx context.Context, m fsm.Mapping, key []json.RawMessage) (string, error)
+	Key(ctx context.Context, m fsm.Mapping, key []json.RawMessage, bytesMax int) (string, error)
 	// Keys returns the keys of an event: none, one or two. If its row cannot have some of them, it returns the others with the error.
 	Keys(ctx context.Context, m fsm.Mapping, e RowKeys) ([]string, error)
 	// Look reads a row and its keys in the cache.

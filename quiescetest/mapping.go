@@ -40,7 +40,7 @@ func (m anyMapping) Keys(ctx context.Context, record fsm.Mapping, e httpapi.RowK
 		if len(key) == 0 || slices.ContainsFunc(key, func(part json.RawMessage) bool { return string(part) == "null" }) {
 			continue
 		}
-		canonical, err := m.Key(ctx, record, key)
+		canonical, err := m.Key(ctx, record, key, api.PKBytesMax)
 		if err != nil {
 			return nil, err
 		}
@@ -63,14 +63,14 @@ func (m anyMapping) Reconciliation(ctx context.Context, record fsm.Mapping, aske
 		if len(end.raw) == 0 {
 			continue
 		}
-		if *end.text, err = m.Key(ctx, record, end.raw); err != nil {
+		if *end.text, err = m.Key(ctx, record, end.raw, api.PKBytesMax); err != nil {
 			return "", "", err
 		}
 	}
 	return from, to, nil
 }
 
-func (anyMapping) Key(_ context.Context, _ fsm.Mapping, pk []json.RawMessage) (string, error) {
+func (anyMapping) Key(_ context.Context, _ fsm.Mapping, pk []json.RawMessage, _ int) (string, error) {
 	parts := make([]string, len(pk))
 	for i, raw := range pk {
 		decoder := json.NewDecoder(bytes.NewReader(raw))

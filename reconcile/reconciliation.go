@@ -235,7 +235,6 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	if p.logged.Mode == fsm.ReconciliationDryRun { // it adds nothing, and reports all that is absent
 		reading.NoRoom = nil
 	}
-	reading.KeyBytesMax = fsm.VeryLongPKBytesMax
 	reading.Forms = parts.Forms
 	reading.Distrust = distrustOf(p.logged, record)
 	if parts.Exact {

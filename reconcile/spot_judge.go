@@ -208,7 +208,7 @@ func (c *mappingSpotChecks) report(ctx context.Context) error {
 		case s.wrong == nil || s.repaired:
 		case s.wrong.Class == spot.ClassOrphan:
 			found.Orphans = true
-		case len(s.Ref.PK) <= fsm.PKBytesMax:
+		case len(s.Ref.PK) <= fsm.VeryLongPKBytesMax:
 			found.Rows = append(found.Rows, s.Ref)
 		}
 	}

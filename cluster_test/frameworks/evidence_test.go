@@ -2,6 +2,7 @@ package frameworks
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -185,4 +186,22 @@ func TestAdopt_CacheWithParentsComparesItsOwnColumns(t *testing.T) {
 	// A value that equals its row is not spared, because its parent may be old.
 	w.exec("UPDATE shop.categories SET name = 'Lights' WHERE id = 1")
 	w.awaitGone("product:8", "joined:8")
+}
+
+func TestAdopt_LongKeyIsCheckedAndRepairedLikeAnyOther(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	url := strings.Repeat("a", 700)
+	w.exec("CREATE TABLE shop.pages (url VARCHAR(750) COLLATE utf8mb4_bin PRIMARY KEY, version INT); INSERT INTO shop.pages VALUES ('" + url + "', 1), ('b', 1)")
+	w.set("page:b", `{"version":1}`)
+	w.want("quiesce cache adopt pages --target cache --key 'page:{url}'", 0, "compared with the columns version")
+	w.await("quiesce cache status pages --check", 0)
+
+	w.set("page:"+url, `{"version":1}`)
+	w.want("quiesce key check pages "+url, 0, "equal")
+	w.set("page:"+url, `{"version":0}`)
+	w.awaitGone("page:" + url)
+	w.want("quiesce key timeline pages "+url, 0)
+	w.wantKept("page:b")
 }

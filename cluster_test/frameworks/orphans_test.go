@@ -257,7 +257,7 @@ func TestOrphans_StayProtectedWhenAColdCacheGetsATemplate(t *testing.T) {
 	const apply = `echo "caches: {products: {%s}}" | quiesce apply --yes --show-rows -f -`
 	const protected = "(product:900) will stay, because"
 	w.fill("product:%d", product)
-	w.setHash("product:900", "token", "a1")
+	w.set("product:900", "null")
 	w.want(fmt.Sprintf(apply, "adopt: ['product:{id}']"), 0, protected)
 
 	must(t, w.redis.Client.Del(t.Context(), keysOf("product:%d", 1, rows)...).Err())

@@ -94,8 +94,8 @@ func (p *present) Tables(ctx context.Context, source string) ([]string, error) {
 	return withCatalog(p, func(w *work) ([]string, error) { return w.mappings.Tables(ctx, source) })
 }
 
-func (p *present) Key(ctx context.Context, m fsm.Mapping, key []json.RawMessage) (string, error) {
-	return withCatalog(p, func(w *work) (string, error) { return w.mappings.Key(ctx, m, key) })
+func (p *present) Key(ctx context.Context, m fsm.Mapping, key []json.RawMessage, bytesMax int) (string, error) {
+	return withCatalog(p, func(w *work) (string, error) { return w.mappings.Key(ctx, m, key, bytesMax) })
 }
 
 func (p *present) Keys(ctx context.Context, m fsm.Mapping, e httpapi.RowKeys) ([]string, error) {

@@ -192,7 +192,7 @@ func (t *Task) repeat(ctx context.Context, since time.Time, wanted func(fsm.Mapp
 		}
 		rows = slices.DeleteFunc(slices.Clone(rows), func(row fsm.RowRef) bool { return !names[row.Mapping] })
 		for chunk := range slices.Chunk(rows, fsm.EventsBatchMax) {
-			if _, err := t.propose(ctx, fsm.EnqueueEvents{Events: chunk, LongKeys: fsm.HasLongKeys(chunk), VeryLongKeys: fsm.HasVeryLongKeys(chunk)}); err != nil {
+			if _, err := t.propose(ctx, fsm.EventsOf(chunk)); err != nil {
 				return false
 			}
 		}

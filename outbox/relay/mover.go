@@ -195,7 +195,7 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 // enqueue enqueues events for rows, in one log entry.
 func (m *mover) enqueue(ctx context.Context, rows []fsm.RowRef) error {
 	began := time.Now()
-	result, err := m.task.propose(ctx, fsm.EnqueueEvents{Events: rows, LongKeys: fsm.HasLongKeys(rows), VeryLongKeys: fsm.HasVeryLongKeys(rows)})
+	result, err := m.task.propose(ctx, fsm.EventsOf(rows))
 	m.logTook = time.Since(began)
 	switch {
 	case err != nil:

@@ -159,17 +159,16 @@ func columnNames(columns []mapping.Column) string {
 	return strings.Join(names, ", ")
 }
 
-// Key returns the canonical form of a key, or "" if it has a NULL.
-func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMessage) (string, error) {
+// Key returns the canonical form of a key, or "" if it has a NULL. If the columns that it adds from the row make the key longer than
+// bytesMax, it leaves the long ones out, as [Mappings.RequestKeys] does.
+func (m Mappings) Key(ctx context.Context, record fsm.Mapping, key []json.RawMessage, bytesMax int) (string, error) {
 	rule, err := m.compile(record)
 	if err != nil {
 		return "", err
 	}
 	if rule.Loose() && len(key) > 0 && len(key) < len(rule.KeyColumns()) {
 		whole, err := m.completeKey(ctx, m.rowsOf(record), rule, key)
-
-		// The result must equal the key of the row's event in a request.
-		if len(whole) > api.PKBytesMax {
+		if len(whole) > bytesMax {
 			return cmp.Or(rule.UsablePart(whole), whole), err
 		}
 		return whole, err

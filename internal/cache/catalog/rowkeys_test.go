@@ -77,8 +77,13 @@ func TestKey_OfAPrimaryKeyIsThatOfTheRowsEvent(t *testing.T) {
 
 		mappings := NewMappings(Servers{Sources: map[string]*mysql.Source{"s": source}}, solo.New("n1"), &mapping.Cache{}, nil)
 		want, _ := mappings.RequestKeys(t.Context(), record, RowKeys{New: raw(id, strconv.Quote(url))}) // the error says that the text is left out
-		if got, err := mappings.Key(t.Context(), record, raw(id)); err != nil || !slices.Equal([]string{got}, want) {
+		if got, err := mappings.Key(t.Context(), record, raw(id), fsm.PKBytesMax); err != nil || !slices.Equal([]string{got}, want) {
 			t.Errorf("%d characters: got %.40q and %v, want %.40q", length, got, err, want)
+		}
+
+		whole := mapping.EncodeKey([]string{id, url})
+		if got, err := mappings.Key(t.Context(), record, raw(id), fsm.VeryLongPKBytesMax); err != nil || got != whole {
+			t.Errorf("%d characters: got the whole key %.40q and %v, want %.40q", length, got, err, whole)
 		}
 	}
 }

@@ -48,8 +48,7 @@ type Parts struct {
 	Fill  bool         // an absent key counts as missing, even if the mapping allows it to be absent
 	Forms *forms.Rules // for values that another program writes; nil: the mapping decides
 
-	Distrust    Distrust
-	KeyBytesMax int // of the rows that can be repaired, if that is more than fsm.PKBytesMax
+	Distrust Distrust
 
 	// NoRoom is asked when a key is missing. It reports whether Redis is too full to add one, so that an absent key is only
 	// a cache miss. It may be nil.
@@ -165,7 +164,7 @@ func (c *Comparer) examineRow(ctx context.Context, one cachedRow) error {
 	if result.Differs() {
 		result.Ref = c.Ref(one.row.Key)
 	}
-	if !c.fitsEvent(result.Ref) && (c.KeyBytesMax == 0 || c.Mapping.Whole().UsablePart(result.Ref.PK) == "") {
+	if !c.fitsEvent(result.Ref) && c.Mapping.Whole().UsablePart(result.Ref.PK) == "" {
 		result = Result{Verdict: mapping.NotComparable, Why: "its key columns are too long for an event"}
 	}
 	*one.result = result
@@ -184,7 +183,7 @@ func (c *Comparer) Events(rows []fsm.RowRef) []fsm.RowRef {
 }
 
 func (c *Comparer) fitsEvent(row fsm.RowRef) bool {
-	return c.Mapping.WhyNoEvent(row.PK, max(c.KeyBytesMax, fsm.PKBytesMax)) == ""
+	return c.Mapping.WhyNoEvent(row.PK, fsm.VeryLongPKBytesMax) == ""
 }
 
 // twinResult returns the result for a row in several shards. Nobody can say which of them its key should have.

@@ -60,5 +60,5 @@ func (f *Facts) retryOfDeadLetters() fsm.Command {
 	if len(rows) == 0 {
 		return nil
 	}
-	return fsm.EnqueueEvents{Events: rows, LongKeys: fsm.HasLongKeys(rows), VeryLongKeys: fsm.HasVeryLongKeys(rows)}
+	return fsm.EventsOf(rows)
 }

@@ -102,7 +102,7 @@ func (f *Facts) repairOfSpotted() fsm.Command {
 		}
 		return observe.RepairNeeded(f.Mapping.Name, codeSpotted)
 	case wrongRows:
-		return fsm.EnqueueEvents{Events: f.Found.Rows}
+		return fsm.EventsOf(f.Found.Rows)
 	}
 	return nil
 }
