@@ -168,7 +168,9 @@ func (c *mappingSpotChecks) conclude(suspect *compare.Suspect, outcome compare.O
 		c.noteNotComparable(seen.Why, seen.Row)
 	}
 
-	if outcome == compare.Dismissed || s.wrong == nil {
+	// A row that keeps changing, or whose repeats wait for a transaction, never gets a verdict. Its key is repaired all the same.
+	isRightNow := seen != nil && seen.Agrees()
+	if outcome == compare.Dismissed || s.wrong == nil || isRightNow {
 		delete(c.suspects, s.Ref.PK)
 		return
 	}

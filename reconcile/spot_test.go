@@ -215,6 +215,25 @@ func TestSpot_RepairsOnlyWithAScheduleThatRepairs(t *testing.T) {
 	}
 }
 
+func TestSpot_RepairIsOverWhenTheKeyIsRightAlthoughItsRowHasAnEvent(t *testing.T) {
+	t.Parallel()
+	w := newSpotWorld(t, 100, nil)
+	w.log.Must(t, fsm.PutSchedule{Mapping: "orders", Cron: "@yearly", WallMs: uint64(time.Now().UnixMilli()),
+		ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, Cap: spotCapMin}})
+	w.exec("UPDATE orders SET name = 'x' WHERE id = ?", id(0))
+	w.elect(nil)
+	w.await("the repair to begin", func(r spot.Report) bool { return r.Repairing })
+	if got := w.look(); !got.Repairing {
+		t.Fatalf("got %+v while the key is wrong, want a repair", got)
+	}
+
+	w.exec("UPDATE orders SET name = 'customer 000000' WHERE id = ?", id(0))
+	w.await("the repair to end", func(r spot.Report) bool { return !r.Wrong && !r.Repairing })
+	if pending := w.log.pending(); pending != 1 {
+		t.Errorf("got %d pending events, want that of the repair", pending)
+	}
+}
+
 func TestSpot_DifferenceThatIsLeftSurvivesTheLeader(t *testing.T) {
 	t.Parallel()
 	w := newSpotWorld(t, 100, nil)
