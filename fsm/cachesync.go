@@ -123,6 +123,10 @@ type Mapping struct {
 	// HadOutbox means that the leader has read the outbox table while this revision existed, and since its last gap.
 	HadOutbox bool `cbor:"55,keyasint,omitempty" json:",omitempty"`
 
+	// OldKeysUntil is the cluster time until which Redis may have keys from before an adoption that nobody can verify. It is TokenMax
+	// while no end is known. A reconciliation that invalidates the keys of all rows resets it.
+	OldKeysUntil uint64 `cbor:"56,keyasint,omitempty" json:",omitempty"`
+
 	File string `cbor:"34,keyasint,omitempty" json:",omitempty"` // the name of the file that has declared it
 
 	// These are only set for a sharded mapping. Its Source is the first of Sources, and it is Captured once that is true of all.
@@ -210,6 +214,9 @@ func (c PutMapping) apply(s *cachesync) Result {
 	if !hasOtherKeys {
 		m.Claim = old.Claim
 	}
+	if old.Target == m.Target {
+		m.OldKeysUntil = old.OldKeysUntil
+	}
 	s.dropShardsOf(c.Name) // the readers of the binary logs list them anew
 	if m.Creator = old.Creator; !known {
 		m.Creator = s.creator()
@@ -265,6 +272,9 @@ type ObserveTable struct {
 	Inactive  string `cbor:"29,keyasint,omitempty" json:",omitempty"` // see Mapping; it goes with Columns
 	KeepsRows bool   `cbor:"30,keyasint,omitempty" json:",omitempty"` // see Need
 	HadOutbox bool   `cbor:"31,keyasint,omitempty" json:",omitempty"` // see Mapping; false leaves it unchanged
+
+	// OldKeysLastMs is how much longer the keys of Mapping.OldKeysUntil can exist; 0 leaves that time unchanged.
+	OldKeysLastMs uint64 `cbor:"32,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -310,6 +320,10 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	}
 	if c.Matched != nil && *c.Matched != m.Matched {
 		m.Matched = *c.Matched
+		s.mappings.set(c.Mapping, m)
+	}
+	if c.OldKeysLastMs > 0 && m.OldKeysUntil == TokenMax {
+		m.OldKeysUntil = s.counters.Now + min(c.OldKeysLastMs, TokenMax-1-s.counters.Now)
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.Claim != nil {

@@ -11,6 +11,7 @@ type PutCache struct {
 	Excluded *Exclusions  `cbor:"7,keyasint,omitempty" json:",omitempty"` // nil: they stay as they are
 
 	AcceptsShards bool `cbor:"8,keyasint,omitempty" json:",omitempty"` // none of the present ones is New any more
+	HasOldKeys    bool `cbor:"9,keyasint,omitempty" json:",omitempty"` // see Mapping.OldKeysUntil
 }
 
 // FillOptions has the pace, the cap and the scope of a cache's fill.
@@ -55,6 +56,10 @@ func (c PutCache) apply(s *cachesync) Result {
 		s.mappings.set(m.Name, m)
 	}
 
+	if c.HasOldKeys {
+		m.OldKeysUntil = TokenMax
+		s.mappings.set(m.Name, m)
+	}
 	if c.File != "" && c.File != m.File {
 		m.File = c.File
 		s.mappings.set(m.Name, m)

@@ -89,6 +89,9 @@ func (s *cachesync) keepComparison(end FinishReconciliation) {
 	}
 
 	m.Compared, m.Spotted = &c, nil
+	if p.Mode == ReconciliationInvalidate {
+		m.OldKeysUntil = 0
+	}
 	if m.Miss != nil && m.Miss.Token < p.ID && p.vouches() && (p.Orphans || blind || !m.Miss.Orphans) {
 		m.Miss = nil
 	}

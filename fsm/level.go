@@ -51,10 +51,18 @@ func levelIf(isSet bool) int {
 	return 0
 }
 
-func (c PutCache) level() int { return c.Mapping.level() }
+func (c PutCache) level() int { return max(c.Mapping.level(), levelIf(c.HasOldKeys)) }
 
 func (c PutCache) reduced() Command {
 	c.Mapping.Succession = c.Mapping.Succession.reduced()
+	c.HasOldKeys = false
+	return c
+}
+
+func (c ObserveTable) level() int { return levelIf(c.OldKeysLastMs > 0) }
+
+func (c ObserveTable) reduced() Command {
+	c.OldKeysLastMs = 0
 	return c
 }
 

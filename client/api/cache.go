@@ -42,6 +42,7 @@ const (
 	CacheNotSettled         = "not_settled"         // a long transaction or a replica that is behind lets readers get old rows
 	CacheTransactionsUnseen = "transactions_unseen" // the account may not see which transactions are open
 	CacheNoKeySeen          = "no_key_seen"         // Redis has had no key of a template, which may be misspelled
+	CacheOldKeys            = "old_keys"            // keys from before the adoption may be stale, and their values cannot be compared
 
 	CacheKeysClaimed   = "keys_claimed"   // another cache, possibly of another cluster, uses the same keys
 	CacheServersDiffer = "servers_differ" // the nodes mean different servers by the name of its source or target

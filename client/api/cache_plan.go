@@ -81,6 +81,8 @@ type CachePlan struct {
 
 	InvalidatesExisting bool `json:"invalidates_existing,omitempty" doc:"Although it adopts, the keys of all rows would be invalidated once, unless a comparison shows them to be correct"`
 
+	LeavesOldKeys bool `json:"leaves_old_keys,omitempty" doc:"Redis may have keys of a new template whose values cannot be compared. The state is unknown until they have expired, or the cache is repaired"`
+
 	AsksKeyForm     bool `json:"asks_key_form,omitempty" doc:"A migration has given the keys another form, and barriers would stay false without confirm_key_form"`
 	ConfirmsKeyForm bool `json:"confirms_key_form,omitempty" doc:"The request has confirm_key_form"`
 

@@ -109,10 +109,10 @@ func TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes(t *testing.T) {
 	w.want(survey+" --key ':1:product:{id}:*'", 64, "no wildcards", "{en|de|fr}")
 
 	w.want(survey+" --key ':1:product:slug:{slug}' --key ':1:product:{id}' --key ':1:product:{id}:{de|en}'", 0, "no key is invalidated now")
-	w.await("quiesce cache status products --check", 0, "SETTLED AS OF", "!0 different")
+	w.awaitFollowing("products", "SETTLED AS OF", "!0 different")
 	w.want(survey+" --key ':1:category:{category_id}:products' --key ':1:products:all'", 0, "!former keys", "!to none",
 		"it gets the templates :1:category:{category_id}:products, :1:products:all")
-	w.await("quiesce cache status products --check", 0)
+	w.awaitFollowing("products")
 	w.want("quiesce key check products 7", 0, ":1:product:7: cached, not compared", ":1:product:slug:Lamp-7: cached", "!equal")
 	w.want("quiesce key check products :1:product:slug:Lamp-7", 0, ":1:product:slug:Lamp-7: cached, not compared")
 	if after := len(w.dump()); after != before {
@@ -142,7 +142,7 @@ func TestAdopt_TemplateWithoutAKeyIsNotInStep(t *testing.T) {
 	w.want("quiesce cache adopt products --name other --target laravel --key ':1:product:{id}'", 0, "in database 0, but the target uses database 1")
 	w.want("quiesce cache adopt products --target laravel --key 'x:{id}'", 64, "choose another --name")
 	w.set("product:3", pickle(3))
-	w.await("quiesce cache status products --check", 0)
+	w.awaitFollowing("products")
 
 	w.want("quiesce cache adopt products --name slugs --target cache --key ':1:product:{slug}' --key ':1:product:{slug}:{en|de}'", 0)
 	w.await("quiesce cache status slugs", 0, "Redis has no key :1:product:{slug} or") // :1:product:7 has that form, but no row
@@ -151,7 +151,7 @@ func TestAdopt_TemplateWithoutAKeyIsNotInStep(t *testing.T) {
 	}
 	w.set(":1:product:Lamp-2", pickle(2))
 	w.set(":1:product:Lamp-2:de", pickle(2))
-	w.await("quiesce cache status slugs --check", 0)
+	w.awaitFollowing("slugs")
 
 	w.set("products:all", pickle(1))
 	w.want("quiesce cache adopt products --name list --target cache --key products:all", 0)
@@ -171,7 +171,7 @@ func TestAdopt_RemovesAllKeysOnlyWhenAskedOrAfterMissedChanges(t *testing.T) {
 	w.shorten("products")
 	w.exec("ALTER TABLE shop.products ADD INDEX (name)")
 	w.awaitSettled("products", time.Now())
-	w.await("quiesce cache status products --check", 0)
+	w.awaitFollowing("products")
 	if n := len(w.dump()); n != rows+3 {
 		t.Fatalf("a new index has left %d keys", n)
 	}
@@ -205,7 +205,7 @@ func TestAdopt_ComparesReadableValuesAndSparesRightOnes(t *testing.T) {
 
 	w.want("quiesce cache adopt products --target cache --key 'keyv:product:{id}' --key 'p:{id}'", 0, "compared with the columns id, name, version")
 	w.awaitGone("keyv:product:9")
-	w.await("quiesce cache status products --check", 0, "1 different and repaired", "the values of p:{id} are not compared")
+	w.awaitFollowing("products", "1 different and repaired", "the values of p:{id} are not compared")
 	w.wantKept("keyv:product:8", "p:8")
 	w.want("quiesce reconciliation schedule ls", 0, "products")
 
@@ -270,7 +270,7 @@ func TestRepeats_WaitForTransactionsAndReplicasAcrossLeaders(t *testing.T) {
 	if w.has("product:2") > 0 {
 		t.Fatal("a row from the replica has stayed")
 	}
-	w.await("quiesce cache status products --check", 0)
+	w.awaitFollowing("products")
 }
 
 func TestRepeats_SayWhenTransactionsCannotBeSeen(t *testing.T) {

@@ -24,7 +24,7 @@ const (
 func (w *world) applyCaches(caches string) {
 	w.Write(w.t, "caches.yaml", "source: main\ntarget: cache\ncaches:"+caches+"\n")
 	w.want("quiesce apply -f caches.yaml --yes && quiesce diff -f caches.yaml", 0)
-	w.await("quiesce cache status --check", 0)
+	w.awaitFollowing("")
 }
 
 // awaitCurrent waits until the status of a cache says that all changes from before a moment have reached Redis.

@@ -2,6 +2,7 @@ package frameworks
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,9 @@ import (
 )
 
 const adoptProducts = "quiesce cache adopt products --target cache --key 'product:{id}'"
+
+// typedValue has the header of a value that the typed cache has stored.
+const typedValue = "\xc1Q0123456789abcdef"
 
 func product(id int) string { return productAt(id, 1) }
 
@@ -39,13 +43,16 @@ func TestAdopt_PlaceholdersAndAFewWrongKeysCostNoOtherKey(t *testing.T) {
 		w.set(fmt.Sprint("product:", i+1), placeholder)
 	}
 	w.want(adoptProducts+" --key 'page:{id}' --owns-prefix", 0, "compared with the columns id, created_at")
-	w.await("quiesce cache status products --check", 0, "50 rows, 0 different", "could not read the values of 4 rows")
+	w.awaitFollowing("products", "could not read the values of 4 rows")
+	if got := w.status("products").Compared; got.Rows != rows || got.Different != 0 {
+		t.Errorf("got the comparison %+v, want all rows without a difference", got)
+	}
 
 	for id := 45; id <= rows; id++ {
 		w.set(fmt.Sprint("product:", id), dated(id, 11))
 	}
 	w.awaitGone(keysOf("product:%d", 45, rows)...)
-	w.await("quiesce cache status products --check", 0)
+	w.awaitFollowing("products")
 	w.wantKept(keysOf("product:%d", 1, 44)...)
 	w.wantKept(keysOf("page:%d", 1, 44)...)
 }
@@ -85,7 +92,7 @@ func TestAdopt_KeysThatDoNotFitSpeakAgainstATemplate(t *testing.T) {
 	const adopt = "quiesce cache adopt --target cache "
 	w.set("page:1984", "text")
 	w.want(adopt+"page --key 'page:{title}'", 0)
-	w.await("quiesce cache status page --check", 0)
+	w.awaitFollowing("page")
 	w.set("page:Oak", "text")
 	w.set("page:Elm", "text")
 	w.want(adopt+"page --name again --key 'page:{title}'", 0, "2 of 3 keys")
@@ -102,7 +109,7 @@ func TestAdopt_KeysThatDoNotFitSpeakAgainstATemplate(t *testing.T) {
 	}
 	w.fill("product:%d:draft", pickle)
 	w.want(adoptProducts, 0, "1 of 4 keys", "product:07")
-	w.await("quiesce cache status products --check", 0, "1 of 4 keys", "product:07")
+	w.awaitFollowing("products", "1 of 4 keys", "product:07")
 }
 
 func TestAdopt_ComparesTheColumnsThatAMigrationLeaves(t *testing.T) {
@@ -131,7 +138,7 @@ func TestAdopt_KeyThatThePlanHasSeenCountsAfterItsRemoval(t *testing.T) {
 	for id := range 4 { // the leader looks for keys twice a second, so a single attempt could pass by chance
 		name := fmt.Sprint("page", id)
 		names = append(names, name)
-		w.set(name+":3", "<p>chair</p>")
+		w.set(name+":3", typedValue)
 		w.want(fmt.Sprintf("quiesce cache adopt products --target cache --name %s --key '%[1]s:{id}' >/dev/null 2>&1 &", name), 0)
 		harness.Eventually(t, harness.ReadyWithin, "the cache", func() error { return w.Run(t, "quiesce mapping show "+name).Check(0) })
 		w.redis.Do("DEL", name+":3")
@@ -204,4 +211,41 @@ func TestAdopt_LongKeyIsCheckedAndRepairedLikeAnyOther(t *testing.T) {
 	w.awaitGone("page:" + url)
 	w.want("quiesce key timeline pages "+url, 0)
 	w.wantKept("page:b")
+}
+
+func TestAdopt_UnreadableKeysAreInDoubtUntilTheyExpireOrAreRepaired(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	adopt := func(name string) string {
+		return fmt.Sprintf("quiesce cache adopt products --target cache --name %s --key '%[1]s:{id}'", name)
+	}
+	w.fill("old:%d", pickle)
+	w.want(adopt("old"), 0, "![y/N]")
+	w.await("quiesce cache status old --check", 65, "unknown", "before the adoption", "expires within", "quiesce cache repair old")
+	w.awaitBarrier("old", nil)
+	w.wantKept(keysOf("old:%d", 1, rows)...)
+	w.want("quiesce cache repair old", 65)
+	w.await("quiesce cache status old --check", 0, "!before the adoption")
+
+	w.redis.Do("SET", "brief:1", pickle(1), "EX", 10)
+	w.want(adopt("brief"), 0)
+	w.want(adopt("empty"), 0)
+	w.set("empty:1", pickle(1))
+	w.set("brief:2", typedValue)
+	w.set("typed:1", typedValue)
+	w.want(adopt("typed"), 0)
+	w.await("quiesce cache status --check", 0)
+	w.wantKept("empty:1", "typed:1")
+
+	if runtime.GOOS != "linux" { // the rest needs its command script
+		return
+	}
+	w.set("declined:1", pickle(1))
+	w.want(`echo n | script -qec "`+adopt("declined")+`" /dev/null`, 0, "[y/N]")
+	w.set("accepted:1", pickle(1))
+	w.want(`echo y | script -qec "`+adopt("accepted")+`" /dev/null`, 0, "[y/N]", "has started")
+	w.await("quiesce cache status accepted --check", 0)
+	w.awaitGone("accepted:1")
+	w.wantKept("declined:1")
 }

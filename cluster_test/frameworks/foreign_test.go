@@ -75,7 +75,7 @@ func TestSurvey_AndSpotChecksReadCommonFormats(t *testing.T) {
 	for prefix := range userFormats {
 		w.awaitGone(prefix + "3")
 	}
-	w.await("quiesce cache status --check", 0)
+	w.awaitFollowing("")
 	for prefix, value := range userFormats { // only a spot check can find these
 		w.set(prefix+"7", strings.Replace(value(7), "5007", "1", 1))
 	}
@@ -97,7 +97,7 @@ func TestAdopt_EarlierCacheKeepsItsKeysWhenTheyBecomeReadable(t *testing.T) {
 	w.fill("user:%d", func(id int) string { return strings.Replace(phpUser(id), "reader", "Reader", 1) })
 	w.set("page:1", "<p>")
 	w.want(adopt+"'page:{id}'", 0, "!are compared")
-	w.await("quiesce cache status --check", 0)
+	w.awaitFollowing("")
 	w.wantKept(keysOf("user:%d", 1, rows)...)
 }
 
@@ -161,7 +161,7 @@ func TestSurvey_PartsOfKeysBecomeColumnsWithOrWithoutAnIndex(t *testing.T) {
 	w.want(activeLines, 0, "'sys_dict:{dict_type}'", "'sys_config:{config_key}'", "'mall:admin:{name}'", "'menu:{tenant_id}:{id}'", "':1:menu:{id}'",
 		"'org:{org}:menu:{id}'", "!sys_user_sex", "!sys_dict_type", "!role:1", "!products")
 	w.want("{ echo 'target: cache'; cat caches.yaml; } | quiesce apply --yes -f -", 0)
-	w.await("quiesce cache status --check", 0)
+	w.awaitFollowing("")
 	w.wantGone("sys_dict:sys_user_sex", "sys_dict:sys_oper_type") // the survey has found stale lists
 	w.redis.Do("MSET", "sys_dict:sys_user_sex", "[]", "sys_dict:sys_oper_type", "[]")
 	w.set("role:500:900", "null")
@@ -255,7 +255,7 @@ func TestRepair_WarnsAndAsksOnlyAtATerminal(t *testing.T) {
 	all := keysOf("product:%d", 1, rows)
 	w.fill("product:%d", pickle)
 	w.want(adoptProducts, 0)
-	w.await("quiesce cache status --check", 0)
+	w.awaitFollowing("")
 	const warning = "this removes all keys product:{id} that Quiesce cannot compare"
 	w.want("echo n | script -qec 'quiesce cache repair products' /dev/null", 1, warning, "[y/N]", "nothing was changed")
 	w.wantKept(all...)

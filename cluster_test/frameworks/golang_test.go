@@ -117,7 +117,7 @@ func (a goApplication) testAdoption(t *testing.T) {
 	planted := s.plantAmongFile()
 	before := s.dump()
 	s.want("quiesce apply -f caches.yaml --yes && quiesce diff -f caches.yaml", 0)
-	s.await("quiesce cache status --check", 0)
+	s.awaitFollowing("")
 	if left := len(s.dump()); left != len(before) {
 		t.Errorf("the adoption has left %d of %d keys, although all were right", left, len(before))
 	}
@@ -137,7 +137,7 @@ func (a goApplication) testAdoption(t *testing.T) {
 	if len(stale) > 0 {
 		t.Errorf("these stay stale: %q", stale)
 	}
-	s.await("quiesce cache status --check", 0, "in step")
+	s.awaitFollowing("")
 	wantLoginsKept(t, before, s.dump())
 	planted.check(t)
 

@@ -83,7 +83,7 @@ func (w *world) adopt(f framework) {
 		values = "are compared with the columns"
 	}
 	w.want(command, 0, values)
-	w.await("quiesce cache status --check "+f.name, 0)
+	w.awaitFollowing(f.name)
 	if after := len(w.dump()); after != before {
 		w.t.Errorf("the adoption has left %d of %d keys", after, before)
 	}

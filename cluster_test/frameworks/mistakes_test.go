@@ -29,11 +29,11 @@ func TestAdopt_PrefixThatMatchesNothingIsRefusedOrReported(t *testing.T) {
 
 	w.want(adopt+"products --prefix '{shop}:SELECT * FROM'", 0, "may be misspelled")
 	const unseen = "has seen no key with the prefix {shop}:SELECT * FROM"
-	w.await("quiesce cache status products --check", 0, unseen)
+	w.awaitFollowing("products", unseen)
 	w.set("{shop}:SELECT * FROM products", "[]")
 	w.change(1)
 	w.awaitGone("{shop}:SELECT * FROM products")
-	w.await("quiesce cache status products --check", 0, "!"+unseen)
+	w.awaitFollowing("products", "!"+unseen)
 }
 
 // The nodes have two targets, so a command that names none is refused.

@@ -49,7 +49,7 @@ func (p planted) playRepairs(t *testing.T, shops []*shop) {
 	p.exec("ALTER TABLE shop.products ADD fax INT; ALTER TABLE shop.products DROP fax")
 	for _, s := range shops {
 		p.want("quiesce cache wait "+s.name, 0)
-		p.await("quiesce cache status --check "+s.name, 0)
+		p.awaitFollowing(s.name)
 	}
 	p.check(t)
 

@@ -121,7 +121,7 @@ func TestLong_PagesOfApplicationsFollowTheirTables(t *testing.T) {
 		w.want("grep -v '^ *#' caches.yaml", 0, "!jobqueue", "!MWSession")
 		w.want("quiesce apply -f caches.yaml --yes", 0, "wp:posts:{ID} are compared")
 		w.want("quiesce diff -f caches.yaml", 0)
-		w.await("quiesce cache status --check", 0)
+		w.awaitFollowing("")
 	})
 	planted := w.plantAmongFile()
 	for _, s := range sites {

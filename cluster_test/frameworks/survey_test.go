@@ -126,7 +126,7 @@ func TestSurvey_ProposesWhatRowsCanNameAndOffersPrefixes(t *testing.T) {
 		"!crm.products", "!session", "!Lock", "!seen", "!login", "!prefixes")
 	w.want(w.surveyCommand()+" --confirm 50ms", 65, "50 50 50 0 amount (50)", "crm.tags 50 50 0 0")
 	w.want("quiesce apply -f caches.yaml --yes", 0)
-	w.await("quiesce cache status --check", 0)
+	w.awaitFollowing("")
 	w.exec("DELETE FROM crm.tags WHERE id = 7")
 	w.awaitGone("tag:label:big lamp 7", long+"id:7")
 }

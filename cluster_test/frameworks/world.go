@@ -197,6 +197,26 @@ func (w *world) await(script string, code int, parts ...string) {
 	harness.Eventually(w.t, harness.ReadyWithin, "the answer", func() error { return w.Run(w.t, script).Check(code, parts...) })
 }
 
+// awaitFollowing waits until nothing speaks against a cache, or for "" any cache, except its keys from before the adoption.
+func (w *world) awaitFollowing(name string, parts ...string) {
+	w.t.Helper()
+	harness.Eventually(w.t, harness.ReadyWithin, "the caches to follow their tables", func() error {
+		out, _ := w.Try(w.t, "quiesce cache status -o json")
+		var all api.Caches
+		if err := json.Unmarshal([]byte(out), &all); err != nil || len(all.Caches) == 0 {
+			return errors.New(out)
+		}
+
+		for _, cache := range all.Caches {
+			isFollowing := cache.State == api.CacheInStep || cache.Reason == api.CacheOldKeys
+			if !isFollowing && (name == "" || name == cache.Name) {
+				return fmt.Errorf("the status is %+v", cache)
+			}
+		}
+		return w.Run(w.t, "quiesce cache status "+name).Check(0, parts...)
+	})
+}
+
 func must(t harness.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -226,6 +226,13 @@ func adoptionAdvice() []advised {
 					})
 				}
 			}},
+		{reason: api.CacheOldKeys, when: "Redis has pickles", entry: "adopt: ['@:{id}', '@_old:{id}'], owns_prefix: true",
+			before: func(s *scene) {
+				for _, id := range []int{1, 2, 3, -1} { // no change removes the last key
+					s.redis.Do("SET", fmt.Sprint(s.table, "_old:", id), pickled)
+				}
+			},
+			cause: func(*scene) func() { return nil }},
 		{reason: api.CacheComparisonFailed, when: "somebody asks to fill an adopted cache", entry: adopted, cause: func(s *scene) func() {
 			s.await("@")
 			s.try("reconciliation run @ --repair --fill-missing")

@@ -83,9 +83,10 @@ func (s *scene) statusOf(name string) (cache api.Cache) {
 	return cache
 }
 
-// inStep also accepts a cache that readers fill, if the leader only has not seen one of its keys yet.
+// inStep also accepts a cache that readers fill, if the leader only has not seen one of its keys yet, or cannot verify those
+// from before the adoption.
 func inStep(cache api.Cache) bool {
-	return cache.State == api.CacheInStep || cache.Reason == api.CacheNoKeySeen
+	return cache.State == api.CacheInStep || cache.Reason == api.CacheNoKeySeen || cache.Reason == api.CacheOldKeys
 }
 
 // await does what the status of another cache says, until that is in step.

@@ -125,7 +125,19 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 	if err := p.carryOut(ctx); err != nil {
 		return err
 	}
-	return inTurn(ctx, p.noteExclusions, p.awaitFills, p.awaitWays)
+	return inTurn(ctx, p.noteExclusions, p.awaitFills, p.awaitWays, p.offerRepairs)
+}
+
+func (p *filePlan) offerRepairs(ctx context.Context) error {
+	for _, change := range p.changes {
+		if change.cache == nil {
+			continue
+		}
+		if err := p.offerRepair(ctx, change.cache.plan, p.asked.yes); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // askForKeyForms lets a person at a terminal confirm the form that a migration has given the keys of a cache. A pipeline cannot know it.

@@ -187,7 +187,10 @@ func (a *addition) run(ctx context.Context, name string) error {
 	if err := a.confirmPrefixes(); err != nil {
 		return err
 	}
-	return inTurn(ctx, a.declare, a.awaitFill, a.dropFormerTriggers)
+	if err := inTurn(ctx, a.declare, a.awaitFill, a.dropFormerTriggers); err != nil {
+		return err
+	}
+	return a.offerRepair(ctx, a.plan, a.asked.yes)
 }
 
 // requireOutbox refuses to start a cache on an outbox that does not exist, because the command would fail after the backfill. A cache

@@ -76,6 +76,23 @@ func (c *cli) confirmRemoval(ctx context.Context, name string, yes bool) error {
 	return c.confirm("Can your application rebuild these keys, so that they may be removed?", yes || !isTerminal(os.Stdin) || !isTerminal(c.out))
 }
 
+// offerRepair asks a person whether to invalidate the keys that an adoption has left unverified. --yes only confirms a plan, so it
+// deletes nothing here.
+func (c *cli) offerRepair(ctx context.Context, plan api.CachePlan, yes bool) error {
+	if !plan.LeavesOldKeys || yes || !isTerminal(os.Stdin) || !isTerminal(c.out) {
+		return nil
+	}
+	question := "The state of " + plan.Name + " is unknown until its present keys have expired. Invalidate them now, gradually?"
+	if c.confirm(question, false) != nil {
+		return nil
+	}
+
+	if _, err := c.awaitCache(ctx, plan.Name, time.Now(), cacheFillMax); err != nil { // its first comparison may still run
+		return err
+	}
+	return c.startReconciliation(ctx, cachePath(plan.Name)+"/repair", api.RepairCache{}, true)
+}
+
 // awaitPrefixes returns the result of a repair, unless the cache has prefixes. Their keys are never compared, so it waits for their
 // removal instead.
 func (c *cli) awaitPrefixes(ctx context.Context, name string, result error) error {

@@ -11,6 +11,7 @@ func AwaitingUpgrade() []string {
 		"A write-through cache that gains a column, or gains or loses its TTL, can ask before it deletes its earlier values of deleted rows.",
 		"An adopted cache that gets parents is no longer compared with its table.",
 		"The capture method direct is stored as outbox, so its barriers can pass if the source has an outbox.",
+		"A cache that is adopted with values that Quiesce cannot read is in step at once, although its earlier keys may be stale.",
 	}
 }
 

@@ -25,6 +25,15 @@ const peekedAtOnce = 64
 // Peek is [Target.Read] for keys that may be anything, such as a queue of a million jobs. It returns each key's own type, such
 // as list, the first PeekBytesMax of a string, and the fields of a small hash. It leaves out what the account may not read.
 func (t *Target) Peek(ctx context.Context, keys []string) ([]mapping.Actual, error) {
+	return t.peekBy(ctx, keys, (*peek).askType, (*peek).askValue, (*peek).askFields)
+}
+
+// PeekTypes returns only the type and the expiry of each key.
+func (t *Target) PeekTypes(ctx context.Context, keys []string) ([]mapping.Actual, error) {
+	return t.peekBy(ctx, keys, (*peek).askType)
+}
+
+func (t *Target) peekBy(ctx context.Context, keys []string, steps ...peekStep) ([]mapping.Actual, error) {
 	actuals := make([]mapping.Actual, len(keys))
 	err := t.spread(ctx, len(keys), func(i int) string { return keys[i] }, func(n *node, at []int) error {
 		for some := range slices.Chunk(at, peekedAtOnce) {
@@ -32,7 +41,7 @@ func (t *Target) Peek(ctx context.Context, keys []string) ([]mapping.Actual, err
 			for j, i := range some {
 				peeks[j] = &peek{key: keys[i], actual: &actuals[i]}
 			}
-			if err := t.peekAll(ctx, n.client.Pipeline(), peeks); err != nil {
+			if err := t.peekAll(ctx, n.client.Pipeline(), peeks, steps); err != nil {
 				return err
 			}
 		}
@@ -54,8 +63,8 @@ type peek struct {
 type peekStep func(*peek, context.Context, redis.Pipeliner) (take func() error)
 
 // peekAll takes each step for all keys in one round trip.
-func (t *Target) peekAll(ctx context.Context, pipe redis.Pipeliner, peeks []*peek) error {
-	for _, step := range []peekStep{(*peek).askType, (*peek).askValue, (*peek).askFields} {
+func (t *Target) peekAll(ctx context.Context, pipe redis.Pipeliner, peeks []*peek, steps []peekStep) error {
+	for _, step := range steps {
 		takes := map[*peek]func() error{}
 		t.execUntouched(ctx, pipe, func() {
 			for _, p := range peeks {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -31,6 +32,7 @@ type Template struct {
 	Type string // that most of them have; "" if none was found
 
 	Read       int      // keys
+	Typed      int      // those of them that the typed cache has stored
 	OtherTypes []string // one for each of them that has another type
 	Denied     bool     // the account may not read their values
 	Tally      Tally
@@ -104,6 +106,9 @@ func (t *table) examine(ctx context.Context, counter *tallier, at int, keys []st
 		}
 		if !counter.rule.Fits(key, at) {
 			values[i] = mapping.Actual{Type: mapping.TypeNone}
+		}
+		if orphan.IsTyped(values[i]) {
+			found.Typed++
 		}
 	}
 

@@ -54,6 +54,29 @@ func peek(ctx context.Context, target *rediscache.Target, keys []string) ([]mapp
 	return values, nil
 }
 
+// keysWhose returns the keys whose type and expiry pass a test.
+func keysWhose(ctx context.Context, target *rediscache.Target, keys []string, passes func(mapping.Actual) bool) (passed []string, err error) {
+	values, err := target.PeekTypes(ctx, keys)
+	if err != nil {
+		return nil, &TargetError{err}
+	}
+
+	for i, value := range values {
+		if value.Denied {
+			return nil, &TargetError{errors.New("the account may not read the type or the expiry of a key")}
+		}
+		if passes(value) {
+			passed = append(passed, keys[i])
+		}
+	}
+	return passed, nil
+}
+
+// isRemovable reports whether a key exists, and has a type that an adopted cache removes.
+func isRemovable(rule *mapping.Mapping, value mapping.Actual) bool {
+	return value.Type != mapping.TypeNone && (rule.Removes() == "" || value.Type == rule.Removes())
+}
+
 // IsCut reports whether a value was too large for [rediscache.Target.Peek].
 func IsCut(value mapping.Actual) bool {
 	return len(value.Value) == rediscache.PeekBytesMax || (value.Type == mapping.TypeHash && value.Fields == nil)

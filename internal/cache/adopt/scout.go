@@ -94,7 +94,9 @@ func (s *Scout) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	for name, target := range s.targets {
 		running.Go(func() {
+			var scans map[string]*keyScans
 			for pause.For(ctx, scoutEvery) == nil {
+				scans = s.scanAdopted(ctx, name, target, scans)
 				s.lookAtSpellings(ctx, name, target)
 				for _, m := range s.due(name) {
 					s.look(ctx, target, m)
@@ -109,6 +111,47 @@ func (s *Scout) Run(ctx context.Context) error {
 	clear(s.found)
 	clear(s.spelled)
 	return nil
+}
+
+// keyScans has the scans of all keys of an adopted cache. They begin anew when its record changes.
+type keyScans struct {
+	index    uint64
+	rule     *mapping.Mapping // nil unless the cache is adopted, and has templates
+	expiries expiryScan
+}
+
+// scanAdopted goes on with the scans that are due in a target, and returns their progress by mapping.
+func (s *Scout) scanAdopted(ctx context.Context, name string, target *rediscache.Target, former map[string]*keyScans) map[string]*keyScans {
+	var records []fsm.Mapping
+	s.log.View(func(state *fsm.State) {
+		state.Mappings("", func(m fsm.Mapping) bool {
+			if m.Target == name && m.Changed == "" && !m.IsBeingRemoved() {
+				records = append(records, m)
+			}
+			return true
+		})
+	})
+
+	scans := map[string]*keyScans{}
+	for _, m := range records {
+		x := former[m.Name]
+		if x == nil || x.index != m.Index {
+			x = &keyScans{index: m.Index}
+			rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
+			if err == nil && !rule.NeedsRow() && len(rule.Spec().Templates()) > 0 {
+				x.rule = rule
+			}
+		}
+		scans[m.Name] = x
+		if x.rule == nil {
+			continue
+		}
+
+		if m.OldKeysUntil == fsm.TokenMax && time.Now().After(x.expiries.due) {
+			s.scanExpiries(ctx, target, m, x.rule, &x.expiries)
+		}
+	}
+	return scans
 }
 
 // due returns the mappings of a target that need a scan, and forgets those that are gone.

@@ -2,8 +2,10 @@ package health
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
@@ -31,6 +33,27 @@ func (f *Facts) inactive() *finding {
 		return unknown(api.CacheTableChanged, why+". The column seems to have been renamed", f.refitCommand())
 	}
 	return unknown(api.CacheTableChanged, why+". Correct or remove that part in the cache's file and apply it, or change the table back", "quiesce export")
+}
+
+// oldKeys returns that keys from before the adoption may be stale. Barriers pass, because they cover the changes since then.
+func (f *Facts) oldKeys() *finding {
+	until := f.Mapping.OldKeysUntil
+	if f.NowMs >= until || !f.Spec.Opaque() {
+		return nil
+	}
+
+	why := "keys from before the adoption may be stale, because Quiesce cannot compare their values"
+	if until != fsm.TokenMax {
+		const shownMaxMs = 100 * 365 * 24 * 3_600_000 // a Duration ends at 292 years
+		left := time.Duration(min(until-f.NowMs, shownMaxMs)) * time.Millisecond
+		why += fmt.Sprintf("; without a repair, the last of them expires within %v", (left + time.Second).Truncate(time.Second))
+	}
+
+	found := unknown(api.CacheOldKeys, why, f.repairCommand())
+	if f.Unfinished.Mode == fsm.ReconciliationInvalidate {
+		return f.withReconciliation(found)
+	}
+	return found
 }
 
 // relapsed returns that repairs have not helped.

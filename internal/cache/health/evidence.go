@@ -122,7 +122,7 @@ func (f *Facts) unseen() string {
 		notes = append(notes, bySpotChecks)
 	}
 
-	if !comparesAll && f.mayHaveOldKeys() {
+	if !comparesAll && f.oldKeys() == nil && f.mayHaveOldKeys() {
 		notes = append(notes, "unverified keys from before the adoption may be stale until they expire, "+
 			"their rows change, or you run "+f.repairCommand())
 	}

@@ -48,6 +48,27 @@ func TestDecisions_AreThoseOfTheGoldenTable(t *testing.T) {
 	}
 }
 
+func TestStatus_CallsOnlyADeliveredRepairARepair(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := &story{running: &running{world: newWorld(t)}}
+		id := s.start(rewrite)
+		s.do(fsm.CheckpointReconciliation{ID: id, Cursor: `["9"]`, Counts: fsm.ReconciliationCounts{Rows: 1, Stale: 1, Repaired: 1},
+			Repairs: []fsm.RowRef{{Mapping: "orders", PK: "1"}}})
+		s.do(fsm.FinishReconciliation{ID: id, Keep: true})
+
+		for _, isDelivered := range []bool{false, true} {
+			if isDelivered {
+				s.deliver()
+			}
+			s.pass(time.Second)
+			if got := s.task.Status("orders")[0].Compared; got.Different != 1 || got.Repaired != isDelivered {
+				t.Errorf("got %+v, want one difference that is repaired: %t", got, isDelivered)
+			}
+		}
+	})
+}
+
 func TestDecisions_HaveAStoryForEveryReason(t *testing.T) {
 	t.Parallel()
 	_, codes, _ := strings.Cut(read(t, "../../../client/api/cache.go"), "// Reasons why")
@@ -179,6 +200,11 @@ func (s *story) cascade() {
 
 func (s *story) fill(spec string, options fsm.FillOptions) {
 	s.do(fsm.PutCache{Fill: true, Options: options, Mapping: fsm.PutMapping{Name: "orders", Source: "main", Target: "cache", Spec: []byte(spec)}})
+}
+
+func (s *story) adoptWithOldKeys() {
+	spec := []byte(`{"mode":"invalidate","key":"o:{id}"}`)
+	s.do(fsm.PutCache{Adopt: true, HasOldKeys: true, Mapping: fsm.PutMapping{Name: "orders", Source: "main", Target: "cache", Spec: spec}})
 }
 
 // repairing lets the leader start a reconciliation, and returns its id.
@@ -543,6 +569,20 @@ var stories = []struct {
 		s.fill(owning, fsm.FillOptions{Capped: true, RowBytes: 1_000})
 	}},
 	{"a cache is adopted", func(s *story) { s.transaction.Store(true); s.fill(adopted, fsm.FillOptions{RowsOnly: true}) }},
+	{"a cache is adopted with keys that cannot be compared, and they expire", func(s *story) {
+		s.adoptWithOldKeys()
+		s.showAfter(8 * time.Second)
+		s.do(fsm.ObserveTable{Mapping: "orders", OldKeysLastMs: 20_000})
+		s.showAfter(8 * time.Second)
+		s.showAfter(15 * time.Second)
+	}},
+	{"such a cache is changed, and then repaired", func(s *story) {
+		s.adoptWithOldKeys()
+		s.put(`{"mode":"invalidate","key":"o:{id}","keep":["o:0"]}`)
+		s.showAfter(8 * time.Second)
+		s.do(fsm.FinishReconciliation{ID: s.start(fsm.ReconciliationOptions{Mode: fsm.ReconciliationInvalidate}), Keep: true})
+		s.showAfter(8 * time.Second)
+	}},
 	{"the repair of an adopted cache waits for readers", func(s *story) {
 		s.put(adopted)
 		s.need("truncated")

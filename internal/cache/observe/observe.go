@@ -49,6 +49,11 @@ func TemplatesMatched(record fsm.Mapping, matched bool) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Changed: record.Changed, Matched: &matched}
 }
 
+// OldKeysExpire records how much longer the keys from before the adoption of a cache can exist. It is refused if the record has changed since.
+func OldKeysExpire(record fsm.Mapping, withinMs uint64) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Changed: record.Changed, OldKeysLastMs: max(1, withinMs)}
+}
+
 // ResidueGone ends the residue of a cache. It is refused if the record has changed since.
 func ResidueGone(record fsm.Mapping) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: record.Name, Index: record.Index, ResidueGone: true}

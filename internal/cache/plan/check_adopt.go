@@ -56,9 +56,23 @@ func (d *checking) examineTemplates(ctx context.Context) error {
 	}
 	if d.adopt {
 		d.noteValues(found)
+		d.plan.LeavesOldKeys = d.leavesOldKeys(found, whole)
 	}
 	d.removesAnyType = d.adopt && d.spec.OnWrongType == "" && !slices.ContainsFunc(found, hasUnusualType)
 	return nil
+}
+
+// leavesOldKeys reports whether a new template may have stale keys that nothing finds. A typed cache does not trust its values from
+// before the adoption. whole says whether all keys of Redis were seen.
+func (d *checking) leavesOldKeys(found []adopt.Template, whole bool) bool {
+	if d.plan.InvalidatesExisting || d.plan.ChangesShards || d.changesCapture() {
+		return false
+	}
+	return slices.ContainsFunc(found, func(t adopt.Template) bool {
+		isNew := d.old == nil || !slices.Contains(d.old.Templates(), t.Text)
+		mayHaveKeys := t.Read > t.Typed || (t.Read == 0 && !whole)
+		return isNew && mayHaveKeys && !slices.Contains(d.spec.Compare, t.Text)
+	})
 }
 
 // hasUnusualType reports whether the keys of a template are lists, sets or streams, which are seldom a cache.

@@ -43,6 +43,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		IfRevision: plan.Revision, Succession: checked.Succession, MinLevel: checked.MinLevel}}
 	c.Options.Unchecked = plan.InvalidatesExisting
 	c.AcceptsShards = plan.AcceptsShards
+	c.HasOldKeys = plan.LeavesOldKeys
 	if checked.Succession != nil {
 		checked.Succession.OtherShards = false // the plan has compared the tables, and has a fill if they differ
 	}

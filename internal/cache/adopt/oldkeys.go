@@ -1,0 +1,78 @@
+package adopt
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/rediscache"
+)
+
+// A key from before an adoption may be stale, and nothing shows that if its value cannot be compared. Such a key is harmless once it has
+// expired. So the Scout reads the expiries of all these keys once, and logs the latest.
+
+// expiryRetryAfter is the rest after a failure.
+const expiryRetryAfter = 10 * time.Second
+
+// expiryScan is the progress of that scan.
+type expiryScan struct {
+	due          time.Time
+	cursor       uint64
+	longestMs    int64
+	hasPermanent bool
+}
+
+// scanExpiries goes on with the scan for a while.
+func (s *Scout) scanExpiries(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, x *expiryScan) {
+	spec := rule.Spec()
+	isVerifiable := func(key string) bool {
+		at := rule.TemplateOf(key)
+		return at < 0 || slices.Contains(spec.Compare, spec.Templates()[at])
+	}
+
+	var failed error
+	take := func(keys []string) bool {
+		failed = x.add(ctx, target, rule, slices.DeleteFunc(slices.Clone(keys), isVerifiable))
+		return failed == nil && !x.hasPermanent
+	}
+	cursor, ended, err := scan(ctx, target, commonPattern(spec.TemplatePatterns()), x.cursor, time.Now().Add(sliceFor), take)
+
+	switch {
+	case cmp.Or(err, failed) != nil: // the cursor may have passed keys that were not read
+		*x = expiryScan{due: time.Now().Add(expiryRetryAfter)}
+	case x.hasPermanent:
+		*x = expiryScan{due: time.Now().Add(rescoutEvery)}
+	case ended:
+		// If this is not logged, the next scan tries again.
+		_, _ = leader.Propose(ctx, s.log, proposeWithin, observe.OldKeysExpire(m, uint64(x.longestMs)))
+		*x = expiryScan{due: time.Now().Add(expiryRetryAfter)}
+	default:
+		x.cursor = cursor
+	}
+}
+
+// add notes the expiries of some keys. It reads a value only if its key outlasts all earlier ones.
+func (x *expiryScan) add(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, keys []string) error {
+	outlasts := func(value mapping.Actual) bool {
+		return isRemovable(rule, value) && (value.TTLMillis == mapping.NoExpiry || value.TTLMillis > x.longestMs)
+	}
+	keys, err := keysWhose(ctx, target, keys, outlasts)
+	if err != nil {
+		return err
+	}
+
+	values, err := peek(ctx, target, keys)
+	for _, value := range values {
+		if outlasts(value) && !orphan.IsTyped(value) {
+			x.hasPermanent = x.hasPermanent || value.TTLMillis == mapping.NoExpiry
+			x.longestMs = max(x.longestMs, value.TTLMillis)
+		}
+	}
+	return err
+}
