@@ -134,7 +134,7 @@ var house = map[string]room{
 	"internal/cache/survey": {own: []string{"internal/appfile", "internal/cache/catalog", "internal/cache/orphan", "internal/cache/plan", "internal/cache/shard", "internal/solo",
 		"client/api", "fsm", "internal/cache/adopt", "internal/cache/compare", "internal/mapping", "internal/mapping/forms", "internal/mysql",
 		"internal/pause", "internal/rediscache", "internal/explain", "internal/text"}, outside: []string{errgroup}},
-	"internal/cache/adopt": {own: []string{"internal/cache/observe", "internal/cache/orphan", "internal/secret", "internal/cache/compare", "internal/cache/shard", "internal/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
+	"internal/cache/adopt": {own: []string{"internal/tempo", "internal/cache/observe", "internal/cache/orphan", "internal/secret", "internal/cache/compare", "internal/cache/shard", "internal/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
 		"internal/rediscache", "internal/text", "internal/yamlfile"}},
 
 	// Layer 3.

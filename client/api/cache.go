@@ -43,6 +43,7 @@ const (
 	CacheTransactionsUnseen = "transactions_unseen" // the account may not see which transactions are open
 	CacheNoKeySeen          = "no_key_seen"         // Redis has had no key of a template, which may be misspelled
 	CacheOldKeys            = "old_keys"            // keys from before the adoption may be stale, and their values cannot be compared
+	CacheOtherSpelling      = "other_spelling"      // Redis has keys that spell their rows in a way that no change invalidates
 
 	CacheKeysClaimed   = "keys_claimed"   // another cache, possibly of another cluster, uses the same keys
 	CacheServersDiffer = "servers_differ" // the nodes mean different servers by the name of its source or target
@@ -69,7 +70,7 @@ type Cache struct {
 	Compared     *Comparison `json:"compared,omitempty" doc:"The last reconciliation of the whole table; absent if there was none since the mapping was changed"`
 	SpotChecks   *SpotChecks `json:"spot_checks,omitempty" doc:"How much the leader has compared between reconciliations; absent if the cache gets no spot checks"`
 	Unseen       string      `json:"unseen,omitempty" doc:"What spot checks do not look at, and why. Damage there can go unnoticed while the cache is in step"`
-	Example      *WrongKey   `json:"example,omitempty" doc:"A key that a spot check has found to differ. Only for callers who may operate the cache"`
+	Example      *WrongKey   `json:"example,omitempty" doc:"A key that a spot check or a scan has found to be wrong. Only for callers who may operate the cache"`
 	Reason       string      `json:"reason,omitempty" doc:"Why it is not in step, as a code that programs can rely on, such as way_broken. Later versions may add codes"`
 	Why          string      `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
 	Next         string      `json:"next,omitempty" doc:"The command that helps; absent if waiting does"`
@@ -111,7 +112,7 @@ type SpotChecks struct {
 // WrongKey is a key that differs from its row.
 type WrongKey struct {
 	Key   string `json:"key" doc:"The key, or its template if the key may contain a secret or personal data"`
-	Class string `json:"class" doc:"stale, missing, wrong_type, no_ttl, wrong_ttl, or orphan for a key without a row"`
+	Class string `json:"class" doc:"stale, missing, wrong_type, no_ttl, wrong_ttl, spelling, or orphan for a key without a row"`
 }
 
 // Comparison is the result of a reconciliation of a whole table.

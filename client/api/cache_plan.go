@@ -56,6 +56,8 @@ type CacheRequest struct {
 	Keep               []string `json:"keep,omitempty" doc:"Keys without a row that are not cached rows, where a star stands for any text. They are added to those that the cache has. An empty pattern drops those first"`
 	InvalidateExisting bool     `json:"invalidate_existing,omitempty" doc:"With adopt: when the cache gets a template, invalidate the keys of all rows once, unless a comparison shows them to be correct"`
 
+	AcceptSpellings *bool `json:"accept_spellings,omitempty" doc:"In mode invalidate: keys that spell their row in another case than MySQL does may stay stale, and hold up no barrier"`
+
 	ConfirmKeyForm bool `json:"confirm_key_form,omitempty" doc:"A person confirms that the application uses the form that a migration has given the keys of an adopted cache"`
 }
 

@@ -38,6 +38,8 @@ type MappingSpec struct {
 	Keep          []string `json:"keep,omitempty" doc:"Keys without a row that are not cached rows, and that no repair deletes. A star stands for any text"`
 	Prefixes      []string `json:"prefixes,omitempty" doc:"In mode invalidate: all keys that begin with one of these texts are removed at each change. A new one must be added by a PUT of the cache"`
 
+	AcceptSpellings bool `json:"accept_spellings,omitempty" doc:"In mode invalidate: keys that spell their row in another case than MySQL does may stay stale, and hold up no barrier"`
+
 	Sharded    bool     `json:"sharded,omitempty" doc:"The rows are in all tables that match database and table, in which {n} stands for digits, and a star for any text. It is set for such a pattern, and for several sources"`
 	Sources    []string `json:"sources,omitempty" doc:"All MySQL servers that have shards, if there are several; source is the first"`
 	SkipTables []string `json:"skip_tables,omitempty" doc:"Names or patterns of tables that match, but are no shards. SOURCE:NAME is that of one source"`

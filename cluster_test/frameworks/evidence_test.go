@@ -1,6 +1,7 @@
 package frameworks
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"strings"
@@ -101,8 +102,8 @@ func TestAdopt_KeysThatDoNotFitSpeakAgainstATemplate(t *testing.T) {
 	w.await("quiesce cache status page", 0, "unknown", "do not fit")
 
 	w.fill("slug:LAMP-%d", pickle) // MySQL finds their rows, but no change would remove them
-	w.want(adopt+"products --name upper --key 'slug:{slug}'", 0, "have no row")
-	w.await("quiesce cache status upper", 0, "unknown", "have no row")
+	w.want(adopt+"products --name upper --key 'slug:{slug}'", 0, "have no row", "50 keys in another case")
+	w.await("quiesce cache status upper", 0, "unknown", "in another case")
 
 	for _, id := range []int{7, 10, 11, 12} {
 		w.set(fmt.Sprintf("product:%02d", id), pickle(id))
@@ -248,4 +249,39 @@ func TestAdopt_UnreadableKeysAreInDoubtUntilTheyExpireOrAreRepaired(t *testing.T
 	w.await("quiesce cache status accepted --check", 0)
 	w.awaitGone("accepted:1")
 	w.wantKept("declined:1")
+}
+
+func TestAdopt_KeyInAnotherCaseIsInvalidatedAndHoldsUpBarriers(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	harmless := []string{"slug:Lamp-1", "slug:lamp-2", "slug:LAMP-3", "slug:NOBODY"}
+	for _, key := range harmless {
+		w.set(key, pickle(1))
+	}
+	w.want("quiesce cache adopt products --target cache --key 'slug:{slug}' --keep slug:LAMP-3", 0, "!another case")
+	w.awaitBarrier("products", nil)
+
+	// The scan that meets this key has also met the harmless ones, and twice.
+	w.set("slug:LAMP-7", pickle(7))
+	w.awaitGone("slug:LAMP-7")
+	w.wantKept(harmless...)
+	harness.Eventually(t, harness.ReadyWithin, "the finding", func() error {
+		w.set("slug:LAMP-7", pickle(7))
+		if w.barrier("products") {
+			return errors.New("the barrier is true")
+		}
+		return w.Run(t, "quiesce cache status products").Check(0, "unknown", "slug:LAMP-7", "--accept-spellings")
+	})
+
+	// The application is corrected.
+	w.awaitBarrier("products", nil)
+	w.wantKept(harmless...)
+
+	w.set("slug:LAMP-7", pickle(7))
+	w.await("quiesce cache status products", 0, "--accept-spellings")
+	w.want("quiesce cache add products --accept-spellings && quiesce export", 0, "accept_spellings: true")
+	w.set("slug:LAMP-8", pickle(8))
+	w.awaitBarrier("products", nil)
+	w.wantKept("slug:LAMP-8")
 }

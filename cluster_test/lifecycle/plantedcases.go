@@ -15,6 +15,7 @@ func plantedCases() []trial {
 		{name: "only in Redis: counters come after a cache of mode invalidate", way: api.WayBinlog, play: countersAfterAdd},
 		{name: "only in Redis: counters come after a write-through cache", way: api.WayBinlog, play: countersBesideWrittenKeys},
 		{name: "only in Redis: counters appear between a question and its approval", way: api.WayBinlog, play: countersBeforeApproval},
+		{name: "only in Redis: a counter spells a row in another case", way: api.WayBinlog, reason: api.CacheOtherSpelling, play: counterInAnotherCase},
 	}
 }
 
@@ -173,5 +174,25 @@ func countersBeforeApproval(s *scene) string {
 
 	s.await("@") // the newcomers cannot have missed a change, so nobody is asked again
 	s.removeAmongPlanted("")
+	return reported
+}
+
+// counterInAnotherCase has a cached row and a counter whose keys both spell the row ann in another case.
+func counterInAnotherCase(s *scene) string {
+	s.addUsers("--mode invalidate --keep @:Ann")
+	counter, cached := s.named("@:Ann"), s.named("@:ANN")
+	s.storeForADay(counter)
+	s.eventually("the spelling to be reported", func() bool {
+		s.storeForADay(cached)
+		return s.status().Reason == api.CacheOtherSpelling
+	})
+
+	s.eventually("the cached row to be removed", func() bool { return s.countKeys(cached) == 0 })
+	s.eventually("the cache to be current again", s.isCurrent)
+	if s.countKeys(counter) != 1 {
+		s.t.Errorf("%s is lost, although it is under keep", counter)
+	}
+	s.quiesce("cache rm @", 0)
+	s.redis.Do("DEL", counter)
 	return reported
 }

@@ -31,7 +31,7 @@ type cacheAsked struct {
 	ttl                                                time.Duration
 	ownsPrefix, noSchedule, dryRun, force, typed       bool
 	overwrite, noRefill, adopt, takeOver, yes          bool
-	literalPrefixes, confirmKeyForm                    bool
+	literalPrefixes, confirmKeyForm, acceptSpellings   bool
 
 	given func(flag string) bool
 }
@@ -109,6 +109,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "overwrite keys that Redis already has in another format, even though their readers may depend on it")
 	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)
 	flags.StringArrayVar(&asked.keep, "keep", nil, keepUsage)
+	flags.BoolVar(&asked.acceptSpellings, "accept-spellings", false, "in mode invalidate: "+acceptSpellingsUsage)
 	flags.StringSliceVar(&asked.ignoreChanges, "ignore-changes", nil, "in mode invalidate: "+ignoreChangesUsage)
 	flags.BoolVar(&asked.literalPrefixes, "literal-prefixes", false, literalPrefixesUsage)
 	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
@@ -285,6 +286,9 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 	r.IgnoreChanges = asked.ignoreChanges
 	if asked.given("ignore-changes") && len(asked.ignoreChanges) == 0 {
 		r.IgnoreChanges = []string{""}
+	}
+	if asked.given("accept-spellings") {
+		r.AcceptSpellings = &asked.acceptSpellings
 	}
 	if asked.given("owns-prefix") {
 		r.OwnsPrefix = &asked.ownsPrefix

@@ -90,6 +90,7 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags.StringVar(&asked.dsn, "mysql", "", "account that creates the triggers, if the capture method needs them ($"+envDSN+")")
 	flags.BoolVar(&asked.ownsPrefix, "owns-prefix", false, "confirm that every key of these forms is a cache, so that one without a row is deleted without your approval")
 	flags.StringArrayVar(&asked.keep, "keep", nil, keepUsage)
+	flags.BoolVar(&asked.acceptSpellings, "accept-spellings", false, acceptSpellingsUsage)
 	flags.BoolVar(&asked.overwrite, "overwrite", false, "invalidate keys of any Redis type, not only of the type that most of them have")
 	flags.BoolVar(&asked.takeOver, "take-over", false, takeOverUsage)
 	flags.BoolVar(&asked.noSchedule, "no-schedule", false, "do not compare readable values daily")
@@ -214,6 +215,7 @@ const (
 	literalPrefixesUsage = "treat braces and other placeholders in a prefix as plain text"
 	ignoreChangesUsage   = "columns whose changes remove no key, such as a counter, separated by commas"
 	keepUsage            = "keys without a row that are not cached rows, such as 'user:next_id' or 'user:lock:*'; can be repeated, and '' drops the earlier ones"
+	acceptSpellingsUsage = "accept that a key stays stale if it spells its row in another case than MySQL does"
 	readerZoneUsage      = "time zone in which your application reads DATETIME columns, such as Asia/Shanghai"
 )
 

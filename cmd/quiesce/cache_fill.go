@@ -137,7 +137,7 @@ func (a *addition) adviseMemory(err error) error {
 // yet, it becomes current by itself, although it may not be in step.
 var blockingReasons = []string{api.CacheTableChanged, api.CacheWayBroken, api.CacheRepairPostponed, api.CacheAwaitsApproval,
 	api.CacheRepairPaused, api.CacheDeadLetters, api.CacheChangesMissed, api.CacheDirectEvents, api.CacheComparisonFailed,
-	api.CacheKeysClaimed}
+	api.CacheKeysClaimed, api.CacheOtherSpelling}
 
 // needsPerson reports whether waiting for a cache to become current is of no use.
 func (a *addition) needsPerson(cache api.Cache) bool {

@@ -125,6 +125,7 @@ func roughly(ms uint64) string {
 var keyClasses = map[string]string{
 	"stale": "has a different value from its row", "missing": "is missing", "wrong_type": "has a different Redis type from the one that this cache writes",
 	"no_ttl": "has no expiry", "wrong_ttl": "expires later than it should, or although it should stay", "orphan": "has no row",
+	"spelling": "has another spelling than its row",
 }
 
 func spotChecks(x api.SpotChecks, inStep bool) string {

@@ -55,7 +55,7 @@ func (m *Mapping) PlainTuple(tuple []string) []string {
 	plain := slices.Clone(tuple)
 	for i, c := range m.keyColumns {
 		if c.ignoresCase() {
-			plain[i] = withoutAccents(strings.ToLower(tuple[i]))
+			plain[i] = plainSpelling(tuple[i])
 		}
 	}
 	if slices.Equal(plain, tuple) || m.checkKeys(plain) != nil {
@@ -63,6 +63,32 @@ func (m *Mapping) PlainTuple(tuple []string) []string {
 	}
 	return plain
 }
+
+// MayBeOtherSpelling reports whether a key can be one for which [Mapping.IsOtherSpelling] is true. A key in lower case without accents cannot.
+func (m *Mapping) MayBeOtherSpelling(key string) bool {
+	isNotPlain := func(match Match) bool { return m.PlainTuple(match.Tuple) != nil }
+	return m.spec.Fold == FoldBoth && slices.ContainsFunc(m.Matches(key), isNotPlain)
+}
+
+// IsOtherSpelling reports whether a key names a row, by its tuple, in a spelling that no change of that row invalidates. For example,
+// the server finds the row ann for user:ANN.
+func (m *Mapping) IsOtherSpelling(key string, row []string) bool {
+	if m.spec.Fold != FoldBoth || slices.Contains(m.DeliveredKeys(row), key) {
+		return false
+	}
+
+	return slices.ContainsFunc(m.Matches(key), func(match Match) bool {
+		for i, part := range match.Tuple {
+			isAlike := m.keyColumns[i].anyCase && plainSpelling(part) == plainSpelling(row[i])
+			if part != NoValue && part != row[i] && !isAlike {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+func plainSpelling(text string) string { return withoutAccents(strings.ToLower(text)) }
 
 // DeliveredKeysMax returns how many keys a delivery can have for one row. It includes another spelling of the row's shard.
 func (m *Mapping) DeliveredKeysMax() int {

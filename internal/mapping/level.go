@@ -7,7 +7,7 @@ const LevelNewest = 11
 func (s Spec) MinLevel() int {
 	keepsWrittenKeys := len(s.Keep) > 0 && (s.Mode == WriteThrough || s.Mode == WriteIfPresent)
 	comparesWithParents := len(s.Compare) > 0 && len(s.Parents) > 0
-	if keepsWrittenKeys || comparesWithParents || s.Way == WayDirect {
+	if keepsWrittenKeys || comparesWithParents || s.Way == WayDirect || s.AcceptSpellings {
 		return LevelNewest
 	}
 	return 0

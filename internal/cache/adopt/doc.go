@@ -1,4 +1,4 @@
-// Package adopt looks at the keys in which an application caches a table. It only reads.
+// Package adopt looks at the keys in which an application caches a table. It writes nothing to Redis or MySQL.
 //
 // # Purpose
 //
@@ -14,7 +14,8 @@
 // those without a row.
 //
 // The [Scout] is a task of the leader. It looks for a key of each template that readers fill, because a misspelled template
-// would otherwise look like a cache that is in step. It and Examine count the keys for and against a template (tally.go).
+// would otherwise look like a cache that is in step. It and Examine count the keys for and against a template (tally.go). It also
+// finds out when the keys from before an adoption have expired (oldkeys.go), and enqueues events for keys in another case (othercase.go).
 //
 // # Invariants
 //

@@ -22,6 +22,8 @@ const OrphanBatchMax = 250
 type Orphans struct {
 	Groups  orphan.Groups `json:"without_row,omitempty"`
 	Partial bool          `json:"partial,omitempty"` // some keys were not looked up
+
+	OtherSpellings uint64 `json:"other_spellings,omitempty"` // further keys, whose rows exist in another spelling
 }
 
 // OrphanFinder classifies such keys for a cache that need not exist yet. It belongs to one goroutine.
@@ -95,7 +97,7 @@ func (f *OrphanFinder) Scan(ctx context.Context) error {
 // Add examines those of some keys that fit a template.
 func (f *OrphanFinder) Add(ctx context.Context, keys []string) error {
 	for batch := range slices.Chunk(keys, OrphanBatchMax) {
-		orphans, err := f.withoutRow(ctx, batch)
+		orphans, misspelled, err := f.withoutRow(ctx, batch)
 		if ConcernsOneTable(ctx, err) || errors.Is(err, shard.ErrMisfit) {
 			f.Partial = true
 			return nil
@@ -104,6 +106,8 @@ func (f *OrphanFinder) Add(ctx context.Context, keys []string) error {
 			return err
 		}
 
+		f.OtherSpellings += uint64(len(misspelled))
+		orphans = slices.DeleteFunc(orphans, func(key string) bool { return slices.Contains(misspelled, key) })
 		if err := f.classify(ctx, orphans); err != nil {
 			return err
 		}
@@ -111,7 +115,8 @@ func (f *OrphanFinder) Add(ctx context.Context, keys []string) error {
 	return nil
 }
 
-func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans []string, err error) {
+// withoutRow returns the keys that no row has. misspelled has those among them that spell a row in another way, and are not under keep.
+func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans, misspelled []string, err error) {
 	var fitting []string
 	var tuples [][]string
 	for _, key := range keys {
@@ -126,21 +131,29 @@ func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans [
 		}
 	}
 	if len(tuples) == 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
 
 	rows, err := f.rows.ReadRows(ctx, f.rows.Mapping, tuples)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for i, key := range fitting {
-		if f.rows.IsOrphan(key, rows[mapping.EncodeKey(tuples[i])]) {
-			orphans = append(orphans, key)
+		row := rows[mapping.EncodeKey(tuples[i])]
+		if !f.rows.IsOrphan(key, row) {
+			continue
+		}
+
+		orphans = append(orphans, key)
+		hasRow := !compare.IsMissing(row) && row.Key != nil
+		if hasRow && f.rule.IsOtherSpelling(key, row.Key) && !f.rule.Spec().Keeps(key) {
+			misspelled = append(misspelled, key)
 		}
 	}
 
 	elsewhere, err := f.rows.BelongElsewhere(ctx, orphans)
-	return slices.DeleteFunc(orphans, func(key string) bool { return elsewhere[key] }), err
+	isElsewhere := func(key string) bool { return elsewhere[key] }
+	return slices.DeleteFunc(orphans, isElsewhere), slices.DeleteFunc(misspelled, isElsewhere), err
 }
 
 // withRowInOthers returns those of some keys for which another cache has a row.
@@ -156,7 +169,7 @@ func (f *OrphanFinder) withRowInOthers(ctx context.Context, keys []string) (map[
 		if err != nil {
 			return nil, err
 		}
-		orphans, err := finder.withoutRow(ctx, shared)
+		orphans, _, err := finder.withoutRow(ctx, shared)
 		if err != nil {
 			return nil, err
 		}

@@ -40,6 +40,8 @@ type Scout struct {
 	found   map[string]sighting      // by mapping
 	spelled map[string]spellings     // by mapping
 	planned map[templateIn]time.Time // when a plan last saw keys of a template
+
+	misspelled map[string]misspelling // by mapping
 }
 
 // templateIn identifies a template before its cache exists.
@@ -56,7 +58,7 @@ func placeOf(spec mapping.Spec, template string) templateIn {
 // NewScout returns a task, and starts nothing.
 func NewScout(log leader.Log, rows *shard.Reader, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
 	return &Scout{log: log, rows: rows, targets: targets, compiled: compiled, found: map[string]sighting{},
-		spelled: map[string]spellings{}, planned: map[templateIn]time.Time{}}
+		spelled: map[string]spellings{}, planned: map[templateIn]time.Time{}, misspelled: map[string]misspelling{}}
 }
 
 // Saw takes over what the plan of a cache has found, because the new cache may remove those keys before the Scout looks.
@@ -110,6 +112,7 @@ func (s *Scout) Run(ctx context.Context) error {
 	defer s.mu.Unlock()
 	clear(s.found)
 	clear(s.spelled)
+	clear(s.misspelled)
 	return nil
 }
 
@@ -118,6 +121,7 @@ type keyScans struct {
 	index    uint64
 	rule     *mapping.Mapping // nil unless the cache is adopted, and has templates
 	expiries expiryScan
+	cases    caseScan
 }
 
 // scanAdopted goes on with the scans that are due in a target, and returns their progress by mapping.
@@ -150,6 +154,11 @@ func (s *Scout) scanAdopted(ctx context.Context, name string, target *rediscache
 		if m.OldKeysUntil == fsm.TokenMax && time.Now().After(x.expiries.due) {
 			s.scanExpiries(ctx, target, m, x.rule, &x.expiries)
 		}
+		spec := x.rule.Spec()
+		seeksCases := spec.Fold == mapping.FoldBoth && !spec.AcceptSpellings && s.rows.Servers[spec.Source] != nil
+		if seeksCases && time.Now().After(x.cases.due) {
+			s.scanCases(ctx, target, m, x.rule, &x.cases)
+		}
 	}
 	return scans
 }
@@ -165,6 +174,10 @@ func (s *Scout) due(target string) (due []fsm.Mapping) {
 				delete(s.spelled, name)
 			}
 		}
+		maps.DeleteFunc(s.misspelled, func(name string, known misspelling) bool {
+			m, _ := state.Mapping(name)
+			return m.Index != known.index
+		})
 		state.Mappings("", func(m fsm.Mapping) bool {
 			if m.Target == target && time.Now().After(s.found[m.Name].due) {
 				due = append(due, m)

@@ -114,7 +114,7 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i][:1], own[:1])
 			r.Siblings = existing(keys[i][1:], own[1:])
 			mayBeStale := r.Fate == orphan.Ask || (r.Fate == orphan.Report && c.valuesChanged)
-			if mayBeStale && c.isDelivered(s.Key, r.Row) { // it only lacks the row's accents, so it is a cache
+			if mayBeStale && c.spellsRow(s.Key, r.Row) { // so it is a cache
 				r.markForDeletion()
 			}
 		case r.Row == nil:
@@ -292,9 +292,12 @@ func (c *Comparer) IsOrphan(key string, row *mapping.Row) bool {
 	return !c.Mapping.NeedsRow() && (row.Key == nil || !slices.Contains(c.Mapping.Keys(row.Key), key))
 }
 
-// isDelivered reports whether a change of a row would invalidate a key.
-func (c *Comparer) isDelivered(key string, row *mapping.Row) bool {
-	return !IsMissing(row) && row.Key != nil && slices.Contains(c.Mapping.DeliveredKeys(row.Key), key)
+// spellsRow reports whether a key names a row, although with another case or without its accents.
+func (c *Comparer) spellsRow(key string, row *mapping.Row) bool {
+	if IsMissing(row) || row.Key == nil {
+		return false
+	}
+	return slices.Contains(c.Mapping.DeliveredKeys(row.Key), key) || c.Mapping.IsOtherSpelling(key, row.Key)
 }
 
 // HasChange reports whether a change of the row is known that has brought its keys up to date, or will do so.

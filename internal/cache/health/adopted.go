@@ -35,6 +35,21 @@ func (f *Facts) inactive() *finding {
 	return unknown(api.CacheTableChanged, why+". Correct or remove that part in the cache's file and apply it, or change the table back", "quiesce export")
 }
 
+// otherSpelling returns that the application stores keys which no change invalidates. Only a person can accept that, so it has no command.
+func (f *Facts) otherSpelling() *finding {
+	if f.OtherSpelling == "" {
+		return nil
+	}
+
+	why := "Redis has had keys that spell their rows in another case than MySQL does. No change invalidates such a key, so it is stale " +
+		"until a scan meets it. Let your application build its keys in lower case. To accept the risk instead, run " +
+		f.addCommand() + " --accept-spellings"
+	if f.Mapping.File != "" {
+		why += ", and set accept_spellings: true in your YAML file"
+	}
+	return unknown(api.CacheOtherSpelling, why, "")
+}
+
 // oldKeys returns that keys from before the adoption may be stale. Barriers pass, because they cover the changes since then.
 func (f *Facts) oldKeys() *finding {
 	until := f.Mapping.OldKeysUntil

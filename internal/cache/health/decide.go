@@ -45,7 +45,7 @@ func Decide(f *Facts) Decision {
 
 	// The status shows only one finding, so this order is their priority.
 	first := cmp.Or(obstacles.missed, f.inactive(), spotted, late, f.targetFailing(), f.deadRows(), f.surplus(repair), f.relapsed(), f.doubt(),
-		f.rowWithoutKey(), f.unsettled(), f.unmatched(), f.unspotted(), obstacles.first(), f.notCurrent(), f.oldKeys())
+		f.otherSpelling(), f.rowWithoutKey(), f.unsettled(), f.unmatched(), f.unspotted(), obstacles.first(), f.notCurrent(), f.oldKeys())
 	if first != nil {
 		status.State = first.state
 		status.Reason = first.reason

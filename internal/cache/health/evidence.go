@@ -15,6 +15,9 @@ import (
 // heldAfter is how long a change waits for the horizon before the status names the reason. Each waits for a moment.
 const heldAfter = 1500 * time.Millisecond
 
+// classSpelling is the class of a key that spells its row in another way.
+const classSpelling = "spelling"
+
 // evidence returns the status of a cache that is in step: what has been checked, and when.
 func (f *Facts) evidence() api.Cache {
 	out := api.Cache{
@@ -33,6 +36,8 @@ func (f *Facts) evidence() api.Cache {
 
 	if example := f.Spots.Example; example != nil {
 		out.Example = &api.WrongKey{Key: f.shownKey(example.Key), Class: example.Class}
+	} else if f.OtherSpelling != "" {
+		out.Example = &api.WrongKey{Key: f.maskedKey(f.OtherSpelling), Class: classSpelling}
 	}
 	if f.unkeyedNote() != "" {
 		out.UncachedRow = describeRow(f.unkeyed.Columns, f.unkeyed.Values)

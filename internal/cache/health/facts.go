@@ -39,6 +39,7 @@ type Facts struct {
 	Unmatched      Advice      // a key template of which Redis has had no key
 	FenceFault     Advice      // why the probes of its source's fences fail
 	TemplateNote   string      // what speaks against a template that counts as seen
+	OtherSpelling  string      // a key that Redis has had lately, and that no change of its row invalidates
 	PrefixNote     string      // see Parts
 	HeldBack       string      // see Parts
 	Found          *spot.Found // only while a spot check reports new differences

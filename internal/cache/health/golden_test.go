@@ -430,6 +430,7 @@ var stories = []struct {
 		s.showAfter(30 * time.Second)
 	}},
 	{"transactions cannot be seen", func(s *story) { s.put(adopted); s.blind.Store(true) }},
+	{"keys spell their rows in another case", func(s *story) { s.put(adopted); s.misspelled = "user:ANN" }},
 	{"a template has no key", func(s *story) { s.put(adopted); s.unmatched = "Redis has no key o:{id}" }},
 
 	// Repairs.

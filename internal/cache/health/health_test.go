@@ -26,14 +26,15 @@ type world struct {
 	task     *Task
 	revision uint64
 
-	silent    fsm.ServerKind
-	unmarked  string
-	unread    bool
-	blocked   string
-	way       Way
-	spots     spot.Report
-	unsettled bool      // a spot check that was asked for does not end
-	delivered time.Time // when the last delivery of the row began
+	silent     fsm.ServerKind
+	unmarked   string
+	misspelled string
+	unread     bool
+	blocked    string
+	way        Way
+	spots      spot.Report
+	unsettled  bool      // a spot check that was asked for does not end
+	delivered  time.Time // when the last delivery of the row began
 
 	readAsOf time.Time
 	stuck    bool // the reader is
@@ -101,6 +102,7 @@ func (w *world) Seen(kind fsm.ServerKind, _ string) Server {
 	return Server{At: time.Now(), Unmarked: w.unmarked}
 }
 
+func (w *world) OtherSpelling(fsm.Mapping) string       { return w.misspelled }
 func (*world) Note(fsm.Mapping) string                  { return "" }
 func (*world) Unmatched(fsm.Mapping) (why, next string) { return "", "" }
 

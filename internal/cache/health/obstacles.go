@@ -16,7 +16,7 @@ type obstacles struct {
 
 // obstacles needs only the facts of [Task.basicFacts]. The repair affects only the explanation.
 func (f *Facts) obstacles(repair Repair) obstacles {
-	return obstacles{missed: f.missedChanges(repair), paused: f.paused(), wrongKeys: cmp.Or(f.inactive(), f.wrongKeys()),
+	return obstacles{missed: f.missedChanges(repair), paused: f.paused(), wrongKeys: cmp.Or(f.inactive(), f.wrongKeys(), f.otherSpelling()),
 		outOfMemory: f.outOfMemory()}
 }
 

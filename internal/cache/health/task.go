@@ -86,6 +86,7 @@ type Parts struct {
 	// Templates is implemented by adopt.Scout.
 	Templates interface {
 		Note(m fsm.Mapping) string
+		OtherSpelling(m fsm.Mapping) (key string)
 		Unmatched(m fsm.Mapping) (why, next string)
 	}
 }
@@ -211,6 +212,7 @@ func (t *Task) observeBasics(f *Facts) {
 	f.Spots = t.Spots.SpotChecks(f.Mapping)
 	f.shards = t.shardsOf(f.State, f.Mapping)
 	f.FenceFault.Why, f.FenceFault.Next = t.FenceFault(f.Mapping.Source)
+	f.OtherSpelling = t.Templates.OtherSpelling(f.Mapping)
 	t.Shared(f)
 }
 

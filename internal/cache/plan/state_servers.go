@@ -20,6 +20,7 @@ func (d *stating) locate(ctx context.Context) (err error) {
 	if len(d.asked.IgnoreChanges) > 0 {
 		s.IgnoreChanges = withoutEmpty(d.asked.IgnoreChanges)
 	}
+	s.AcceptSpellings = *cmp.Or(d.asked.AcceptSpellings, &s.AcceptSpellings)
 	d.takeKeep()
 	if len(d.asked.SkipTables) > 0 {
 		s.SkipTables = withoutEmpty(d.asked.SkipTables)
