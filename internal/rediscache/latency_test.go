@@ -71,3 +71,16 @@ return 1`
 		t.Error("the server still counts as saturated after its load has ended")
 	}
 }
+
+// Each case is one second of a server that may use half a core.
+func TestWork_AddsUpAllKindsOfCommandsUnderACPULimit(t *testing.T) {
+	t.Parallel()
+	for microsOfEach, isSaturated := range map[string]bool{"480000": true, "240000": false} {
+		command := "calls=10,usec=" + microsOfEach + ",usec_per_call=1.00,rejected_calls=0,failed_calls=0"
+		seconds := workIn(map[string]string{"used_cpu_user_main_thread": "0.4", "used_cpu_sys_main_thread": "0.08",
+			"cmdstat_keys": command, "cmdstat_sort": command}).since(work{})
+		if (seconds > saturatedShare) != isSaturated {
+			t.Errorf("two commands of %s µs each count as %.2f s; want saturated: %t", microsOfEach, seconds, isSaturated)
+		}
+	}
+}

@@ -34,13 +34,11 @@ func (t *Target) IsSaturated(ctx context.Context) bool {
 		began, before := l.nodes[i].workDone(ctx)
 		spread, err := l.nodes[i].waitSpread(ctx)
 		ended, after := l.nodes[i].workDone(ctx)
-		if err != nil || len(before) == 0 || spread <= waitSpreadMax {
+		if err != nil || began.IsZero() || ended.IsZero() || spread <= waitSpreadMax {
 			return err
 		}
 
-		for kind, total := range after {
-			saturated[i] = saturated[i] || total-before[kind] > saturatedShare*ended.Sub(began).Seconds()
-		}
+		saturated[i] = after.since(before) > saturatedShare*ended.Sub(began).Seconds()
 		return nil
 	})
 	return slices.Contains(saturated, true)
@@ -64,26 +62,36 @@ func (n *node) waitSpread(ctx context.Context) (time.Duration, error) {
 	return slices.Max(took) - slices.Min(took), nil
 }
 
-// workDone returns the server's clock, and the seconds that it has spent so far: as CPU time, and in each command. CPU time shows a
-// flood of small commands. The time of a command also counts while a busy machine gives the server only a part of a core.
-func (n *node) workDone(ctx context.Context) (at time.Time, seconds map[string]float64) {
+// work has the seconds that a server has spent so far. CPU time shows a flood of small commands. The time of the commands also counts
+// while a CPU limit or a busy machine gives the server only a part of a core. It has the commands within a script twice.
+type work struct{ cpu, commands float64 }
+
+func (w work) since(before work) (seconds float64) {
+	return max(w.cpu-before.cpu, w.commands-before.commands)
+}
+
+// workDone returns the server's clock and its work. The time is zero if the server does not tell.
+func (n *node) workDone(ctx context.Context) (time.Time, work) {
 	pipe := n.client.Pipeline()
 	portrait := pipeSections(ctx, pipe, "cpu", "commandstats")
 	if _, err := pipe.Exec(ctx); err != nil {
-		return at, nil
+		return time.Time{}, work{}
 	}
+	return portrait.clock.Val(), workIn(portrait.fields())
+}
 
-	seconds = map[string]float64{}
-	for name, value := range portrait.fields() {
+// workIn adds up the fields of INFO.
+func workIn(fields map[string]string) (total work) {
+	for name, value := range fields {
 		if name == "used_cpu_user_main_thread" || name == "used_cpu_sys_main_thread" {
 			spent, _ := strconv.ParseFloat(value, 64) // the server's own number
-			seconds["cpu"] += spent
+			total.cpu += spent
 		}
 		if _, rest, isCommand := strings.Cut(value, ",usec="); isCommand {
 			text, _, _ := strings.Cut(rest, ",")
 			micros, _ := strconv.ParseFloat(text, 64)
-			seconds[name] = micros / 1e6
+			total.commands += micros / 1e6
 		}
 	}
-	return portrait.clock.Val(), seconds
+	return total
 }
