@@ -51,6 +51,7 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	if rule.Loose() && rule.Spec().Way == mapping.WayTrigger {
 		e = widened(rule, e)
 	}
+	m.forTrigger = isAdoptedByTriggers(rule) && !m.forRequest
 
 	// An application goes on reporting the keys that the specification has declared.
 	isByPrimaryKey := rule.KeyIsPrimary()
@@ -104,6 +105,24 @@ func withNulls(rule *mapping.Mapping, key []json.RawMessage) []json.RawMessage {
 	return key
 }
 
+// withZeroTimestamps restores the zero TIMESTAMP in a key from a trigger, which converts that type through UNIX_TIMESTAMP. The result
+// for zero is NULL or the start of 1970, depending on the server. No TIMESTAMP has the latter value, and mistaking a real NULL only
+// invalidates one more key.
+func withZeroTimestamps(columns []mapping.Column, key []json.RawMessage) []json.RawMessage {
+	key = slices.Clone(key)
+	for i, c := range columns[:min(len(columns), len(key))] {
+		if c.Base() != "timestamp" {
+			continue
+		}
+
+		midnight := strings.TrimSuffix("00:00:00."+strings.Repeat("0", c.Fsp), ".")
+		if part := string(key[i]); part == "null" || part == `"1970-01-01 `+midnight+`"` {
+			key[i] = json.RawMessage(`"0000-00-00 ` + midnight + `"`)
+		}
+	}
+	return key
+}
+
 // namedKey is a key in an event, with the name of its field.
 type namedKey struct {
 	field string
@@ -116,6 +135,9 @@ func (m Mappings) canonical(rule *mapping.Mapping, k namedKey) (string, error) {
 		return "", nil
 	}
 	k.raw = mapping.ActiveParts(rule, k.raw)
+	if m.forTrigger {
+		k.raw = withZeroTimestamps(rule.KeyColumns(), k.raw)
+	}
 	tuple, err := rule.Tuple(k.raw)
 
 	if tuple != nil {

@@ -82,3 +82,36 @@ func TestKey_OfAPrimaryKeyIsThatOfTheRowsEvent(t *testing.T) {
 		}
 	}
 }
+
+func TestKeys_FromTriggersNameAZeroTimestampAndNoOtherTime(t *testing.T) {
+	t.Parallel()
+	for columnType, fraction := range map[string]string{"timestamp": "", "timestamp(3)": ".000"} {
+		f := newTriggered(t, "id BIGINT PRIMARY KEY, at "+columnType+" NULL")
+		id, at := mapping.NewColumn("id", "bigint", false), mapping.NewColumn("at", columnType, true)
+		id.KeyPart = 1
+		spec := mapping.Spec{Source: "s", Table: "t", PrimaryKey: []string{"id"}, KeyColumns: []string{"id", "at"}, Target: "c",
+			Keys: []string{"row:{id}", "at:{at}"}, Mode: mapping.Invalidate, Way: mapping.WayTrigger}
+		record := fsm.Mapping{Name: "m", Revision: 1}
+		record.Spec, _ = json.Marshal(spec)
+		record.Columns, _ = json.Marshal([]mapping.Column{id, at})
+		f.applyTriggers(spec)
+
+		times := []string{"0000-00-00 00:00:00", "1970-01-01 00:00:01"}
+		f.exec("SET sql_mode = '', time_zone = '+00:00'", "INSERT INTO t VALUES (0, '"+times[0]+"'), (1, '"+times[1]+"')")
+		batch, err := f.outbox.Read(t.Context(), 10)
+		if err != nil || len(batch.Rows) != len(times) {
+			t.Fatalf("the outbox has %+v, %v; want a row for each time", batch.Rows, err)
+		}
+
+		for i, row := range batch.Rows {
+			var event RowKeys
+			if err := json.Unmarshal(row.NewKey, &event.New); err != nil {
+				t.Fatal(err)
+			}
+			want := []string{mapping.EncodeKey([]string{strconv.Itoa(i), times[i] + fraction})}
+			if got, err := (Mappings{compiled: &mapping.Cache{}}).Keys(t.Context(), record, event); err != nil || !slices.Equal(got, want) {
+				t.Errorf("%s: the trigger's %s names %q, %v; want %q", columnType, row.NewKey, got, err, want)
+			}
+		}
+	}
+}
