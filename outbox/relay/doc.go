@@ -26,7 +26,7 @@
 //	R5 Rows that cannot become events are moved to quiesce_refused with the reason, and do not delay others.
 //	   (TestRelay_RowsThatCannotBeAcceptedAreSetAside) If a row cannot name its key because the table has changed,
 //	   the whole mapping is reconciled. (TestRelay_RowThatCanNameNoKeyHasItsMappingReconciled)
-//	   A row with an unknown name gives a gap to the caches that it probably means (misnamed.go).
+//	   A row with an unknown name gives a gap to the caches that it probably means, unless they get its keys (misnamed.go).
 //	R6 A verdict on a fence is given only when the transaction cannot commit any more, or has committed. If the
 //	   transaction still holds its fence, it is checked again later. If it has not inserted the fence yet, that
 //	   INSERT will fail. (TestProbe_OpenTransactionIsAskedAgainUntilItCommits,

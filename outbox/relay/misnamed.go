@@ -36,7 +36,7 @@ type unknownName struct {
 }
 
 // noteMisnamed notes what the rows with unknown names mean for the caches.
-func (m *mover) noteMisnamed(ctx context.Context, out sorted, rows []mysql.OutboxRow, known map[string]fsm.Mapping) {
+func (m *mover) noteMisnamed(ctx context.Context, out *sorted, rows []mysql.OutboxRow, known map[string]fsm.Mapping) {
 	judged := map[string]bool{}
 	for _, row := range rows {
 		if _, isKnown := known[row.Mapping]; isKnown || judged[row.Mapping] {
@@ -64,13 +64,30 @@ func (m *mover) noteMisnamed(ctx context.Context, out sorted, rows []mysql.Outbo
 			continue
 		}
 
+		// The rows of a large transaction span several readings, so a row's twin may have been relayed already, or be yet to come.
+		mayHaveTwinElsewhere := (len(rows) == m.limit || m.isWithinBacklog) && likeness != likeEmbeddedTable
 		for _, cache := range meant {
-			if missed, isMissed := firstUnreported(rows, row.Mapping, cache); isMissed {
+			for _, lone := range unreported(rows, row.Mapping, cache) {
+				if mayHaveTwinElsewhere && m.reportTo(ctx, out, cache, lone) {
+					m.state.noteUnknown(row.Mapping)
+					continue
+				}
+
 				out.missed[cache] = text.Clip(fmt.Sprintf("outbox rows name the unknown cache %q and probably mean this one; they were moved to "+
-					"quiesce_refused (such as id %d). Correct the name in the application, and then repair the cache", row.Mapping, missed.ID), fsm.ErrorBytesMax)
+					"quiesce_refused (such as id %d). Correct the name in the application, and then repair the cache", row.Mapping, lone.ID), fsm.ErrorBytesMax)
+				break
 			}
 		}
 	}
+}
+
+// reportTo adds the events that a row would cause if it named a cache, and reports whether its keys are valid there. The cache then
+// misses nothing, whether it was meant or not, and an unnecessary event does no harm.
+func (m *mover) reportTo(ctx context.Context, out *sorted, cache string, row mysql.OutboxRow) bool {
+	row.Mapping = cache
+	refs, err := m.rowsOf(ctx, m.mappings([]mysql.OutboxRow{row}), row)
+	out.add(refs)
+	return err == nil
 }
 
 // probablyMeant returns the caches of a source that resemble a name most, and depend on the application's rows. isAnyReported reports
@@ -137,16 +154,16 @@ func wasRemoved(s *fsm.State, name string) (removed bool) {
 	return removed
 }
 
-// firstUnreported returns the first row with a name whose keys no other row reports to a cache. An application may report each change
+// unreported returns the rows with a name that have no twin, which reports the same keys to a cache. An application may report each change
 // to two caches, of which one has not been added yet.
-func firstUnreported(rows []mysql.OutboxRow, name, cache string) (_ mysql.OutboxRow, found bool) {
+func unreported(rows []mysql.OutboxRow, name, cache string) (lone []mysql.OutboxRow) {
 	for _, row := range rows {
 		reportsSame := func(other mysql.OutboxRow) bool {
 			return other.Mapping == cache && bytes.Equal(other.PK, row.PK) && bytes.Equal(other.OldKey, row.OldKey) && bytes.Equal(other.NewKey, row.NewKey)
 		}
 		if row.Mapping == name && !slices.ContainsFunc(rows, reportsSame) {
-			return row, true
+			lone = append(lone, row)
 		}
 	}
-	return mysql.OutboxRow{}, false
+	return lone
 }

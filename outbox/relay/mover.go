@@ -31,6 +31,8 @@ type mover struct {
 	limit  int      // rows in the next reading
 	poll   time.Duration
 
+	isWithinBacklog bool // the last reading that was relayed did not reach the end of the table
+
 	logTook   time.Duration // of the last step, for its log entry
 	valve     overflow.Valve
 	tableless bool // the last reading found no table
@@ -172,8 +174,8 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 		return 0, false, err
 	}
 	kept, marks := m.valve.Sift(sorted.rows)
-	if len(kept) > 0 {
-		if err := m.enqueue(ctx, kept); err != nil {
+	for refs := range slices.Chunk(kept, fsm.EventsBatchMax) { // only rows with an unknown name can exceed one entry
+		if err := m.enqueue(ctx, refs); err != nil {
 			return 0, false, err
 		}
 	}
@@ -184,7 +186,9 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 	if err := m.refuse(ctx, sorted.refused); err != nil {
 		return 0, false, err
 	}
-	if whole = len(batch.Rows) < limit; whole {
+	whole = len(batch.Rows) < limit
+	m.isWithinBacklog = !whole
+	if whole {
 		m.state.reached(reading, began)
 		leader.Wake(m.task.Progress)
 	}

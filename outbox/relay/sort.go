@@ -25,13 +25,23 @@ type sorted struct {
 	refused  []mysql.Refusal
 	whole    map[string]string // mappings of which any row may have changed, with the cause
 	missed   map[string]string // mappings with a malformed row, with the reason
+
+	seen map[fsm.RowRef]bool // those of rows
+}
+
+func (s *sorted) add(refs []fsm.RowRef) {
+	for _, ref := range refs {
+		if !s.seen[ref] {
+			s.seen[ref] = true
+			s.rows = append(s.rows, ref)
+		}
+	}
 }
 
 // sort determines the keys of rows. It reads the state once.
 func (m *mover) sort(ctx context.Context, rows []mysql.OutboxRow) (sorted, error) {
 	mappings := m.mappings(rows)
-	out := sorted{whole: map[string]string{}, missed: map[string]string{}}
-	seen := map[fsm.RowRef]bool{}
+	out := sorted{whole: map[string]string{}, missed: map[string]string{}, seen: map[fsm.RowRef]bool{}}
 	for _, row := range rows {
 		refs, err := m.rowsOf(ctx, mappings, row)
 		switch {
@@ -48,14 +58,9 @@ func (m *mover) sort(ctx context.Context, rows []mysql.OutboxRow) (sorted, error
 		default:
 			out.accepted = append(out.accepted, row.ID)
 		}
-		for _, ref := range refs { // a refused row may still name some of its keys
-			if !seen[ref] {
-				seen[ref] = true
-				out.rows = append(out.rows, ref)
-			}
-		}
+		out.add(refs) // a refused row may still name some of its keys
 	}
-	m.noteMisnamed(ctx, out, rows, mappings)
+	m.noteMisnamed(ctx, &out, rows, mappings)
 	return out, nil
 }
 
