@@ -122,6 +122,8 @@ type Mapping struct {
 	Matched bool `cbor:"33,keyasint,omitempty" json:",omitempty"`
 	// HadOutbox means that the leader has read the outbox table while this revision existed, and since its last gap.
 	HadOutbox bool `cbor:"55,keyasint,omitempty" json:",omitempty"`
+	// OutboxID identifies the outbox table on the server of Origin. It changes when that table is emptied, and is empty if it is unknown.
+	OutboxID string `cbor:"56,keyasint,omitempty" json:",omitempty"`
 
 	File string `cbor:"34,keyasint,omitempty" json:",omitempty"` // the name of the file that has declared it
 
@@ -265,6 +267,9 @@ type ObserveTable struct {
 	Inactive  string `cbor:"29,keyasint,omitempty" json:",omitempty"` // see Mapping; it goes with Columns
 	KeepsRows bool   `cbor:"30,keyasint,omitempty" json:",omitempty"` // see Need
 	HadOutbox bool   `cbor:"31,keyasint,omitempty" json:",omitempty"` // see Mapping; false leaves it unchanged
+
+	// OutboxID replaces that of the mapping; nil leaves it unchanged.
+	OutboxID *string `cbor:"32,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -273,7 +278,7 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	m, known := s.mappings.get(c.Mapping)
 	switch {
 	case len(c.Columns) > SpecBytesMax || len(c.Changed) > ErrorBytesMax || len(c.Need) > ErrorBytesMax || len(c.Miss) > ErrorBytesMax || len(c.Origin) > ErrorBytesMax ||
-		len(c.Inactive) > ErrorBytesMax:
+		len(c.Inactive) > ErrorBytesMax || (c.OutboxID != nil && len(*c.OutboxID) > ErrorBytesMax):
 		return refuse(CodeInvalid, "columns, change or cause out of bounds")
 	case c.Misfits != nil && !misfitsInBounds(*c.Misfits):
 		return refuse(CodeInvalid, "misfits out of bounds")
@@ -298,6 +303,10 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	}
 	if c.Origin != "" {
 		m.Origin = c.Origin
+		s.mappings.set(c.Mapping, m)
+	}
+	if c.OutboxID != nil {
+		m.OutboxID = *c.OutboxID
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.HadOutbox || (m.HadOutbox && c.Miss != "") {

@@ -51,6 +51,13 @@ func levelIf(isSet bool) int {
 	return 0
 }
 
+func (c ObserveTable) level() int { return levelIf(c.OutboxID != nil) }
+
+func (c ObserveTable) reduced() Command {
+	c.OutboxID = nil
+	return c
+}
+
 func (c PutCache) level() int { return c.Mapping.level() }
 
 func (c PutCache) reduced() Command {

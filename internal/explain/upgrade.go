@@ -9,6 +9,7 @@ import (
 func AwaitingUpgrade() []string {
 	return []string{
 		"A write-through cache that gains a column, or gains or loses its TTL, can ask before it deletes its earlier values of deleted rows.",
+		"A TRUNCATE of the table quiesce_outbox causes no repair.",
 	}
 }
 

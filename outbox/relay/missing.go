@@ -54,7 +54,7 @@ func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 				next.gapped = append(next.gapped, record.Name)
 				marks = append(marks, observe.GapWithDeletions(record.Name, codeTableMissing))
 			case !isMissing && (awaitsReturn || slices.Contains(m.table.gapped, record.Name)):
-				marks = append(marks, observe.RepairNeeded(record.Name, codeTableReturned))
+				marks = append(marks, observe.OutboxReturned(record.Name, codeTableReturned))
 			}
 		}
 	})

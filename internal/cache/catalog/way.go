@@ -113,8 +113,9 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 	}
 }
 
-// origin identifies a table and its triggers. A part is empty if it could not be seen.
-type origin struct{ server, table, triggers string }
+// origin identifies a table, its triggers and the outbox table. A part is empty if it could not be seen. The record has the last part in a
+// field of its own, because earlier releases compare the others as a text.
+type origin struct{ server, table, triggers, outbox string }
 
 // wrong is in place of a part of an origin while changes are missed because of it.
 const wrong = "wrong"
@@ -209,7 +210,12 @@ func originOf(storage mysql.Storage, spec mapping.Spec) origin {
 	for _, table := range spec.Tables() {
 		ids = strings.TrimSpace(ids + " " + storage.Of(table))
 	}
-	return origin{server: digest(storage.Server), table: digest(ids)}
+
+	found := origin{server: digest(storage.Server), table: digest(ids)}
+	if spec.Way != mapping.WayBinlog {
+		found.outbox = digest(storage.Of("quiesce_outbox"))
+	}
+	return found
 }
 
 // observeFiltered is observe for the way binlog. A server that filters its log judges DDL by the session's default database, so
@@ -295,7 +301,19 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 		c.logger.Info("missed changes of a mapping's table would go unnoticed", "mapping", record.Name, "reason", way.Doubt, "next", way.Next)
 	}
 
-	was, command := parseOrigin(known), observe.Origin(record.Name, found.String())
+	was := parseOrigin(known)
+	was.outbox = record.OutboxID
+	if c.log.Level() < fsm.Level { // the record cannot keep it yet
+		found.outbox = ""
+	}
+
+	// A reading can lack a table that is being truncated, and the next one must still be compared with the former id.
+	if was.server == found.server && was.table != wrong {
+		found.table = cmp.Or(found.table, was.table)
+		found.outbox = cmp.Or(found.outbox, was.outbox)
+	}
+
+	command := observe.Origin(record.Name, found.String())
 	differs := func(a, b string) bool { return a != "" && b != "" && a != b && was.server == found.server } // failovers are judged elsewhere
 	switch {
 	case found == was || found == origin{}:
@@ -314,8 +332,13 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 		command.Origin = found.String()
 	case differs(was.table, found.table):
 		command.Need = "its table was truncated, restored or rebuilt"
+	case differs(was.outbox, found.outbox):
+		command.Need = "the table quiesce_outbox was truncated, restored or rebuilt, and may have lost changes"
 	}
 
+	if found.outbox != was.outbox {
+		command.OutboxID = &found.outbox
+	}
 	if _, err := c.log.Propose(ctx, fsm.Op{Command: command}); err != nil {
 		return "", err
 	}

@@ -39,6 +39,12 @@ func HadOutbox(cache string) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, HadOutbox: true}
 }
 
+// OutboxReturned is [RepairNeeded] for an outbox table that was created anew. It forgets the former table, so that the new one causes
+// no second repair.
+func OutboxReturned(cache, cause string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, Need: cause, OutboxID: new(string)}
+}
+
 // Origin records where the changes of a cache come from.
 func Origin(cache, origin string) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Origin: origin}
