@@ -214,21 +214,27 @@ func TestBarrier_NamesACacheThatIsStuckAndCoversThoseOfTheToken(t *testing.T) {
 	w.expectBehind("carts")
 }
 
-// The binary log names no rows for these changes. A barrier may say false while they are repaired, but never true too early.
+// Neither the binary log nor a trigger names the rows of these changes. A barrier may say false while they are repaired, but never true too early.
 func TestBarrier_DoesNotPassACascadeOrATruncateThatRedisLacks(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := startBarrierWorld(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
-	w.counters("parents", "emptied")
+	w.counters("parents", "emptied", "triggered", "spared")
+	w.run("cache add spared --way trigger --mysql " + w.dsn)
 	w.exec("CREATE TABLE kids (id INT PRIMARY KEY, parent INT NOT NULL, FOREIGN KEY (parent) REFERENCES parents (id) ON DELETE CASCADE)")
 	w.exec("INSERT INTO kids VALUES (1, 1)")
-	for cache, change := range map[string]string{"kids": "DELETE FROM parents", "emptied": "TRUNCATE emptied"} {
-		w.run("cache add " + cache)
+	for cache, change := range map[string]string{"kids": "DELETE FROM parents", "emptied": "TRUNCATE emptied", "triggered": "TRUNCATE triggered"} {
+		flags := ""
+		if cache == "triggered" {
+			flags = " --way trigger --mysql " + w.dsn
+		}
+		w.run("cache add " + cache + flags)
 		w.check(w.app.Barrier(t.Context(), cache))
 		w.exec(change)
 		if w.app.Barrier(t.Context(), cache) == nil && w.value(cache+":1") != "" {
 			t.Errorf("after %s and a barrier, Redis still has the row", change)
 		}
+		w.check(w.app.Barrier(t.Context(), "spared"))
 	}
 }
 

@@ -40,6 +40,25 @@ func (o *OutboxSource) Storage(ctx context.Context) (Storage, error) {
 		func(cell map[string]string) { out.ids[cell["name"]] = cell["id"] })
 }
 
+// Truncations returns how many TRUNCATE statements the server has begun since its start, or "" if it does not tell. Unlike
+// [OutboxSource.Storage], it opens no table, so it is quick and waits for no lock.
+func (o *OutboxSource) Truncations(ctx context.Context) (count string, err error) {
+	err = o.source.each(ctx, "SHOW GLOBAL STATUS LIKE 'Com_truncate'", nil, func(cell map[string]string) { count = cell["value"] })
+	return count, err
+}
+
+// mayTruncate matches each TRUNCATE statement, also after a comment, but not a call of the function with that name.
+var mayTruncate = regexp.MustCompile("(?i)truncate[\\s`\"/*#-]")
+
+// IsTruncating reports whether a TRUNCATE may be running. Without PROCESS, the account sees only its own sessions.
+func (o *OutboxSource) IsTruncating(ctx context.Context) (found bool, err error) {
+	const question = "SELECT INFO AS statement FROM information_schema.PROCESSLIST WHERE INFO LIKE '%truncate%'"
+	err = o.source.eachVia(ctx, o.source.pool, question, nil, func(cell map[string]string) {
+		found = found || mayTruncate.MatchString(cell["statement"])
+	})
+	return found, err
+}
+
 // Of returns the ids of a table as one text, or "" if they are not known.
 func (s Storage) Of(table string) string {
 	var exact, folded []string

@@ -181,6 +181,7 @@ func (w *wiring) openReaper() (err error) {
 
 func (w *wiring) openCatalog() {
 	w.tableChecks = catalog.NewTableChecks(w.servers.catalogServers(), w.log, w.logger)
+	w.tableChecks.Progress = w.progress
 	w.mappings = catalog.NewMappings(w.servers.catalogServers(), w.log, w.compiled, w.tableChecks)
 	w.mappings.Claims = w.claims
 }

@@ -86,7 +86,7 @@ func TestKey_OfAPrimaryKeyIsThatOfTheRowsEvent(t *testing.T) {
 func TestKeys_FromTriggersNameAZeroTimestampAndNoOtherTime(t *testing.T) {
 	t.Parallel()
 	for columnType, fraction := range map[string]string{"timestamp": "", "timestamp(3)": ".000"} {
-		f := newTriggered(t, "id BIGINT PRIMARY KEY, at "+columnType+" NULL")
+		f := newTriggered(t, services.Require(t).MySQLDSN, "id BIGINT PRIMARY KEY, at "+columnType+" NULL")
 		id, at := mapping.NewColumn("id", "bigint", false), mapping.NewColumn("at", columnType, true)
 		id.KeyPart = 1
 		spec := mapping.Spec{Source: "s", Table: "t", PrimaryKey: []string{"id"}, KeyColumns: []string{"id", "at"}, Target: "c",

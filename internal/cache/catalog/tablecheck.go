@@ -46,6 +46,8 @@ type checkedTriggers interface {
 	fingerprinted
 	Triggers(ctx context.Context, spec mysql.TriggerSpec) (mysql.TriggerState, error)
 	Storage(ctx context.Context) (mysql.Storage, error)
+	Truncations(ctx context.Context) (count string, err error)
+	IsTruncating(ctx context.Context) (bool, error)
 }
 
 type fingerprinted interface {
@@ -57,6 +59,8 @@ type fingerprinted interface {
 // stops the mapping, and the record then says what to do. It also checks how changes arrive: see [health.Way].
 type TableChecks struct {
 	Capture Capture // set before the first use; nil: no source has a binlog account
+	// Progress gets a signal, if it has room, when a look for truncated tables has ended. It is set before the first use.
+	Progress chan<- struct{}
 
 	sources  map[string]checkedTable
 	shards   shard.Servers
@@ -71,18 +75,22 @@ type TableChecks struct {
 	seen    map[string]sighting       // by mapping, in this term
 	storage map[string]storageReading // by source
 
+	truncations map[string]*truncations // by source with an outbox account; mu guards their fields
+
 	renamed sync.Map // mapping -> the last result of mapping.Spec.RenamedColumn
 }
 
 // NewTableChecks returns the checks of the tables of the sources.
 func NewTableChecks(servers Servers, log leader.Log, logger *slog.Logger) *TableChecks {
 	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, shards: servers.Sources, log: log, logger: logger,
-		looked: map[string]time.Time{}, seen: map[string]sighting{}, storage: map[string]storageReading{}, nudged: make(chan struct{}, 1)}
+		looked: map[string]time.Time{}, seen: map[string]sighting{}, storage: map[string]storageReading{}, nudged: make(chan struct{}, 1),
+		truncations: map[string]*truncations{}}
 	for name, s := range servers.Sources {
 		c.sources[name] = s
 	}
 	for name, s := range servers.Outboxes {
 		c.outboxes[name] = s
+		c.truncations[name] = &truncations{asked: make(chan struct{}, 1)}
 	}
 	return c
 }
@@ -97,13 +105,16 @@ func (c *TableChecks) Run(ctx context.Context) error {
 	c.mu.Unlock()
 
 	// The regular round has a goroutine of its own, because barriers wait for the urgent checks. At first all checks are urgent.
-	var regular sync.WaitGroup
-	defer regular.Wait()
-	regular.Go(func() {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() {
 		if every := tempo.Of(tablesCheckedEvery); pause.For(ctx, every) == nil {
 			leader.Every(ctx, every, nil, c.Round)
 		}
 	})
+	for source := range c.truncations {
+		running.Go(func() { c.serveTruncationLooks(ctx, source) })
+	}
 	leader.Every(ctx, tablesListedEvery, c.nudged, func(ctx context.Context) { c.round(ctx, c.urgent) })
 	return nil
 }
@@ -124,7 +135,7 @@ func (c *TableChecks) urgent(m fsm.Mapping) bool {
 	unchecked := seen.Checked != seen.tried
 	inDoubt := m.Changed != "" || m.Inactive != "" || seen.Fault != "" || unchecked
 	retryDue := time.Since(seen.tried) >= tempo.Of(tablesCheckedAgain)
-	return seen.wanted || seen.index != m.Index || inDoubt && retryDue
+	return seen.wanted || seen.index != m.Index || c.truncations[m.Source].outdates(m.Name, seen) || (inDoubt && retryDue)
 }
 
 func (c *TableChecks) round(ctx context.Context, due func(fsm.Mapping) bool) {

@@ -18,9 +18,8 @@ type triggered struct {
 	outbox *mysql.OutboxSource
 }
 
-func newTriggered(t *testing.T, columns string) triggered {
+func newTriggered(t *testing.T, dsn, columns string) triggered {
 	t.Helper()
-	dsn := services.Require(t).MySQLDSN
 	f := triggered{T: t, config: mysql.Config{Name: "s", DSN: dsn, QueryTimeout: time.Minute}, db: services.Open(t, dsn)}
 	f.db.SetMaxOpenConns(1)
 	f.exec(mysql.OutboxTables...)

@@ -33,17 +33,23 @@ type sighting struct {
 	tried    time.Time // when that try began
 	wanted   bool      // a caller gave up before its check had ended
 	origin   string    // the log does not keep it while a member is of an older release
+	ids      origin    // as its last complete check has read them, without the triggers
 }
 
 // Way returns a mapping's way. It may be called within Log.View.
 func (c *TableChecks) Way(m fsm.Mapping) health.Way {
 	c.mu.Lock()
-	seen := c.seen[m.Name]
+	seen, looks := c.seen[m.Name], c.truncations[m.Source]
+	isOutdated := looks.outdates(m.Name, seen)
+	if looks != nil {
+		seen.Truncations = looks.last
+	}
 	c.mu.Unlock()
+
 	switch {
 	case seen.revision != m.Revision || seen.Name == "":
 		seen.Way = health.Way{Name: c.declaredWay(m)}
-	case seen.index != m.Index: // the table has changed since, and may have lost its triggers
+	case seen.index != m.Index || isOutdated: // the table has changed since, and may have lost its triggers
 		seen.Checked = time.Time{}
 	}
 	if seen.Name == api.WayBinlog && c.Capture != nil {
@@ -89,13 +95,14 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 	}
 	if err == nil {
 		now.Checked = began
+		now.ids = origin{server: found.server, table: found.table, outbox: found.outbox}
 		now.origin, err = c.conclude(ctx, record, before, now.Way, found)
 	}
 
 	if err != nil {
 		now.Way, now.origin = health.Way{}, before.origin
 		if before.index == now.index {
-			now.Way = before.Way
+			now.Way, now.ids = before.Way, before.ids
 		}
 		now.Doubt, now.Next = "its table could not be checked: "+PublicReason(err), "quiesce mapping check "+name
 	}
@@ -283,7 +290,9 @@ func (c *TableChecks) storageOf(ctx context.Context, source string, since time.T
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.storage[source] = last
+	if last.began.After(c.storage[source].began) {
+		c.storage[source] = last
+	}
 	return last.Storage, nil
 }
 

@@ -179,6 +179,9 @@ func (r *barrierBatcher) begin(v view) {
 			if !hurried[reader{source, way}] {
 				hurried[reader{source, way}] = true
 				r.Relays.Hurry(source, way)
+				if way == api.WayOutbox {
+					r.Tables.LookForTruncations(source, moment)
+				}
 			}
 		}
 		return r.newQuickBarrier(m, moment)

@@ -73,6 +73,14 @@ type Way struct {
 	Doubt   string    // why a fault would go unnoticed
 	Next    string    // the command that mends it
 	Renamed string    // OLD=NEW, if a column of the table seems to have been renamed
+
+	Truncations Truncations // not for the binary log, which reports them itself
+}
+
+// Truncations describes the last look for truncated tables in a source.
+type Truncations struct {
+	SeenAsOf time.Time // after an earlier TRUNCATE, the cache has a need or a gap, or is unchecked
+	Failure  string    // why a later look has failed
 }
 
 // Server describes the last answer that a server gave as a primary.

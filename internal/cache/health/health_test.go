@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -50,7 +51,8 @@ type tableChecks interface {
 	Check(context.Context, string)
 }
 
-func (tables) Nudge() {}
+func (tables) Nudge()                               {}
+func (tables) LookForTruncations(string, time.Time) {}
 
 type relays struct{ *world }
 
@@ -71,8 +73,14 @@ func (relays) Nudge(string) bool                   { return true }
 func (*world) Nudge(fsm.ServerKind, string)        {}
 func (*world) Room(string) Room                    { return Room{} }
 func (*world) Follows(fsm.Mapping) bool            { return true }
-func (w *world) Way(fsm.Mapping) Way               { return w.way }
 func (w *world) Check(context.Context, string)     { w.way.Checked = time.Now() }
+
+// Way has a look for truncated tables that ends at once, unless the test has set another.
+func (w *world) Way(fsm.Mapping) Way {
+	way := w.way
+	way.Truncations = cmp.Or(way.Truncations, Truncations{SeenAsOf: time.Now()})
+	return way
+}
 
 func (w *world) DeliveredSince(_ fsm.RowRef, since time.Time) bool { return w.delivered.After(since) }
 

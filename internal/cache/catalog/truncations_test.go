@@ -1,0 +1,210 @@
+package catalog
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/solo"
+)
+
+// countedOutbox counts the questions that reach the server.
+type countedOutbox struct {
+	*mysql.OutboxSource
+	counts, readings atomic.Int64
+}
+
+func (o *countedOutbox) Truncations(ctx context.Context) (string, error) {
+	o.counts.Add(1)
+	return o.OutboxSource.Truncations(ctx)
+}
+
+func (o *countedOutbox) Storage(ctx context.Context) (mysql.Storage, error) {
+	o.readings.Add(1)
+	return o.OutboxSource.Storage(ctx)
+}
+
+// checkedCache is the cache m of the table t, with triggers. Its checks run only when the test says so.
+type checkedCache struct {
+	triggered
+	state   *tableWorld
+	source  *mysql.Source
+	counted *countedOutbox
+	checks  *TableChecks
+}
+
+func newCheckedCache(t *testing.T, dsn string) *checkedCache {
+	t.Helper()
+	c := &checkedCache{triggered: newTriggered(t, dsn, "id BIGINT PRIMARY KEY"), state: &tableWorld{Log: solo.New("n1")}}
+	c.counted = &countedOutbox{OutboxSource: c.outbox}
+	spec := mapping.Spec{Source: "s", Table: "t", PrimaryKey: []string{"id"}, Target: "c", Key: "t:{id}", Mode: mapping.WriteThrough,
+		Encoding: mapping.JSON, Columns: []mapping.ColumnSpec{{Name: "id"}}, Way: mapping.WayTrigger}
+	c.applyTriggers(spec)
+
+	var err error
+	c.source, err = mysql.Open(c.config)
+	c.check(err)
+	t.Cleanup(func() { c.source.Close() })
+	columns, err := c.source.ColumnsOf(t.Context(), spec)
+	c.check(err)
+
+	put := fsm.PutMapping{Name: "m", Source: "s", Target: "c", Table: "t"}
+	put.Spec, _ = json.Marshal(spec)
+	put.Columns, _ = json.Marshal(columns)
+	c.state.Must(t, put)
+	c.expectNeedOfNewLeader("the first check", "")
+	return c
+}
+
+// expectNeedOfNewLeader lets a new leader check the cache, and then ends its need. An empty cause means that it has none.
+func (c *checkedCache) expectNeedOfNewLeader(after, cause string) {
+	c.Helper()
+	c.checks = NewTableChecks(Servers{Outboxes: map[string]*mysql.OutboxSource{"s": c.outbox}}, c.state, slog.New(slog.DiscardHandler))
+	c.checks.sources["s"], c.checks.outboxes["s"] = c.source, c.counted
+	harness.Until(c.T, "the cache is checked", func() bool {
+		c.checks.Round(c.Context())
+		return c.isChecked()
+	})
+	c.expectNeed(after, cause)
+}
+
+func (c *checkedCache) expectNeed(after, cause string) {
+	c.Helper()
+	var need fsm.Need
+	var needed bool
+	c.state.View(func(s *fsm.State) { need, needed = s.NeedOf("m") })
+	if needed != (cause != "") || !strings.Contains(need.Cause, cause) {
+		c.Fatalf("after %s, the cache needs a repair because %q, want %q", after, need.Cause, cause)
+	}
+	if needed {
+		c.state.endNeed(c.T)
+	}
+}
+
+func (c *checkedCache) isChecked() bool { return !c.checks.Way(c.checks.record("m")).Checked.IsZero() }
+
+// serveLooks lets the present leader look for truncated tables until the test ends.
+func (c *checkedCache) serveLooks() {
+	var serving sync.WaitGroup
+	serving.Go(func() { c.checks.serveTruncationLooks(c.Context(), "s") })
+	c.Cleanup(serving.Wait)
+}
+
+// awaitLook does what a barrier does.
+func (c *checkedCache) awaitLook() {
+	c.Helper()
+	moment := time.Now()
+	harness.Until(c.T, "a look has ended", func() bool {
+		c.checks.LookForTruncations("s", moment)
+		return !c.checks.Way(c.checks.record("m")).Truncations.SeenAsOf.Before(moment)
+	})
+}
+
+func TestTruncations_AreSeenByTheNextLookWhichIsSharedAndCheap(t *testing.T) {
+	t.Parallel()
+	c := newCheckedCache(t, services.Own(t).MySQLDSN)
+	c.exec("CREATE TABLE other (id INT PRIMARY KEY)")
+
+	moment := time.Now()
+	for range 100 {
+		c.checks.LookForTruncations("s", moment)
+	}
+	c.serveLooks()
+	harness.Until(t, "a look has ended", func() bool { return !c.checks.Way(c.checks.record("m")).Truncations.SeenAsOf.IsZero() })
+	if got := c.counted.counts.Load(); got != 1 {
+		t.Errorf("100 callers have caused %d looks, want 1", got)
+	}
+
+	readings := c.counted.readings.Load()
+	c.exec("INSERT INTO t VALUES (1)", "ALTER TABLE other FORCE")
+	c.awaitLook()
+	if got := c.counted.readings.Load() - readings; got != 0 {
+		t.Errorf("without a TRUNCATE, a look has read the ids %d times", got)
+	}
+
+	for _, step := range []struct{ table, cause string }{{"other", ""}, {"t", "its table was truncated"}, {"quiesce_outbox", "quiesce_outbox was truncated"}} {
+		c.exec("TRUNCATE " + step.table)
+		c.awaitLook()
+		if isHarmless := step.cause == ""; c.isChecked() != isHarmless {
+			t.Errorf("after a TRUNCATE of %s, the cache counts as checked: %t", step.table, c.isChecked())
+		}
+
+		harness.Until(t, "the cache is checked", func() bool {
+			c.checks.round(t.Context(), c.checks.urgent)
+			return c.isChecked()
+		})
+		c.expectNeed("a TRUNCATE of "+step.table, step.cause)
+	}
+}
+
+// The server counts a TRUNCATE while it still waits for its lock.
+func TestTruncations_ThatHaveWaitedForALockAreSeenToo(t *testing.T) {
+	t.Parallel()
+	dsn := services.Own(t).MySQLDSN
+	c := newCheckedCache(t, dsn)
+	reader, err := services.Open(t, dsn).Begin()
+	c.check(err)
+	defer reader.Rollback()
+	services.Exec(t, reader, "SELECT * FROM t")
+
+	truncated := make(chan error, 1)
+	go func() {
+		_, err := c.db.Exec("/* nightly */ truncate`t`")
+		truncated <- err
+	}()
+	harness.Until(t, "the TRUNCATE waits", func() bool {
+		isRunning, _ := c.outbox.IsTruncating(t.Context())
+		return isRunning
+	})
+
+	// MySQL lets this look wait for the lock too, and MariaDB answers with the former id.
+	readings := c.counted.readings.Load()
+	c.serveLooks()
+	c.checks.LookForTruncations("s", time.Now())
+	harness.Until(t, "a look reads the ids", func() bool { return c.counted.readings.Load() > readings })
+	if strings.Contains(services.Value[string](t, services.Open(t, dsn), "SELECT VERSION()"), "MariaDB") {
+		c.awaitLook()
+	}
+
+	c.check(reader.Rollback())
+	c.check(<-truncated)
+	c.awaitLook()
+	if c.isChecked() {
+		t.Error("after the TRUNCATE, the cache still counts as checked")
+	}
+}
+
+func TestOutboxTable_CausesARepairIfEmptiedButNotAfterAnUpgradeOrARestart(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	pair := services.Own(t)
+	c := newCheckedCache(t, pair.MySQLDSN)
+
+	c.state.Must(t, fsm.ObserveTable{Mapping: "m", OutboxID: new(string)}) // as the last release leaves the record
+	c.expectNeedOfNewLeader("an upgrade", "")
+
+	c.exec("INSERT INTO t VALUES (1)", "TRUNCATE quiesce_outbox")
+	c.expectNeedOfNewLeader("a TRUNCATE", "quiesce_outbox was truncated")
+
+	c.exec("DROP TABLE quiesce_outbox")
+	c.exec(mysql.OutboxTables...)
+	c.state.Must(t, observe.OutboxReturned("m", "it was missing"))
+	c.state.endNeed(t)
+	c.expectNeedOfNewLeader("the repair that the relay has asked for", "")
+
+	pair.StopMySQL()
+	pair.StartMySQL()
+	c.expectNeedOfNewLeader("a restart", "")
+}
