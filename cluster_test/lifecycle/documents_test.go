@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
@@ -63,14 +64,15 @@ func documents(s *scene) {
 }
 
 func groups(s *scene) {
-	add := func(name, fields string) {
+	fileOf := func(name, fields string) string {
 		file := filepath.Join(s.t.TempDir(), "mapping.yaml")
 		text := "{source: main, target: cache, table: orders, primary_key: [id], key_columns: [user_id], key: '" + name + ":{user_id}', mode: write_through, owns_prefix: true, columns: [{name: id}], " + fields + "}"
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			s.t.Fatal(err)
 		}
-		s.quiesce("cache add "+name+" -f '"+file+"'", 0, "2 of 2")
+		return "'" + file + "'"
 	}
+	add := func(name, fields string) { s.quiesce("cache add "+name+" -f "+fileOf(name, fields), 0, "2 of 2") }
 	add("latest", "encoding: json, group: {order_by: [id desc], limit: 2}")
 	add("ranked", "encoding: zset, group: {score: id}")
 	add("few", "encoding: set, group: {max: 3}")
@@ -94,9 +96,18 @@ func groups(s *scene) {
 
 	s.exec("INSERT INTO orders VALUES (5, 7)")
 
-	// The oversized group is invalidated, so it holds up no wait for the others.
-	s.quiesce("cache wait few --within 5s", 0, "1 row could not be written", "more than 3 rows of orders", "outbox dead ls")
+	// The oversized group is invalidated, and so reads as empty. That holds up no other cache.
+	s.awaitText("the status", s.printing("cache status few"), "1 row could not be written", "more than 3 rows of orders", "raise group.max", "outbox dead ls")
 	s.quiesce("cache status few --check", 65, "more than 3 rows of orders")
 	s.quiesce("outbox dead ls", 0, "more than 3 rows of orders")
 	s.holds("latest", "0", "EXISTS", "few:7")
+
+	var barrier api.BarrierResult
+	s.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/barrier", Body: api.Barrier{Caches: []string{"few"}, WaitMs: 1000}}, &barrier)
+	if barrier.Current {
+		s.t.Error("a barrier is true although a group of four rows has no key")
+	}
+
+	s.quiesce("cache add few -f "+fileOf("few", "encoding: set, group: {max: 4}"), 0)
+	s.holds("few", "[2 3 4 5]", "SORT", "few:7")
 }

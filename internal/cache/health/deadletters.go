@@ -27,11 +27,39 @@ func (f *Facts) deadRows() *finding {
 	if f.State.Dead(f.Mapping.Name) == 0 {
 		return nil
 	}
-	return different(api.CacheDeadLetters, f.deadLetters(), "quiesce outbox dead replay --mapping "+f.Mapping.Name)
+
+	why := f.deadLetters()
+	if f.absenceMeansEmpty() {
+		why += ". Readers would take such a group for an empty one, so barriers fail. If it has too many rows, raise group.max or set " +
+			"group.limit in the mapping, and run " + f.addCommand() + " -f FILE" + f.fileRemark()
+	}
+	return different(api.CacheDeadLetters, why, "quiesce outbox dead replay --mapping "+f.Mapping.Name)
+}
+
+// absenceMeansEmpty reports whether an absent key is an answer for its readers, and no miss. A cache that has every group lacks only the
+// keys of empty ones.
+func (f *Facts) absenceMeansEmpty() bool { return f.Spec.Group != nil && f.Spec.Fills() }
+
+// lackedGroup returns the finding for a group that has rows and no key, or nil. A delivery leaves a dead letter for it, but a backfill
+// only counts it.
+func (f *Facts) lackedGroup() *finding {
+	if !f.absenceMeansEmpty() {
+		return nil
+	}
+	if dead := f.deadRows(); dead != nil || f.Mapping.Compared == nil {
+		return dead
+	}
+
+	last := *f.Mapping.Compared
+	p, _ := f.State.Reconciliation(last.Reconciliation)
+	if slices.ContainsFunc(p.NotComparable, func(rows fsm.NotComparable) bool { return rows.Key != "" }) {
+		return f.uncomparableRows(last)
+	}
+	return nil
 }
 
 // deadLettersHideKeys reports whether a dead letter may stand for a wrong key. If only the row's value cannot be written, its keys were
-// invalidated before it became a dead letter, and the barrier holds for all other rows.
+// invalidated before it became a dead letter, and the barrier holds for all other rows. See lackedGroup for the exception.
 func (f *Facts) deadLettersHideKeys() bool {
 	mayHideKey := func(c fsm.ClassCount) bool { return c.Class != classTooLarge && c.Class != classUnrenderable }
 	return f.State.Dead(f.Mapping.Name) > 0 && slices.ContainsFunc(f.State.DeadBy(f.Mapping.Name), mayHideKey)

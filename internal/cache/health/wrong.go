@@ -20,7 +20,7 @@ func (f *Facts) wrongKeys() *finding {
 	case f.keepsDeletedRows(), leftUnrepaired(f.Mapping.Compared, f.Spec), f.findsUnrepaired(), f.abandonedWrongKeys():
 		return f.compared()
 	}
-	return nil
+	return f.lackedGroup()
 }
 
 // keepsDeletedRows reports whether Redis has keys of deleted rows that the cache may not remove. Earlier releases logged no
