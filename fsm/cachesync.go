@@ -122,6 +122,8 @@ type Mapping struct {
 	Matched bool `cbor:"33,keyasint,omitempty" json:",omitempty"`
 	// HadOutbox means that the leader has read the outbox table while this revision existed, and since its last gap.
 	HadOutbox bool `cbor:"55,keyasint,omitempty" json:",omitempty"`
+	// OutboxID identifies the outbox table on the server of Origin. It changes when that table is emptied, and is empty if it is unknown.
+	OutboxID string `cbor:"57,keyasint,omitempty" json:",omitempty"`
 
 	// OldKeysUntil is the cluster time until which Redis may have keys from before an adoption that nobody can verify. It is TokenMax
 	// while no end is known. A reconciliation that invalidates the keys of all rows resets it.
@@ -275,6 +277,8 @@ type ObserveTable struct {
 
 	// OldKeysLastMs is how much longer the keys of Mapping.OldKeysUntil can exist; 0 leaves that time unchanged.
 	OldKeysLastMs uint64 `cbor:"32,keyasint,omitempty" json:",omitempty"`
+	// OutboxID replaces that of the mapping; nil leaves it unchanged.
+	OutboxID *string `cbor:"33,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -283,7 +287,7 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	m, known := s.mappings.get(c.Mapping)
 	switch {
 	case len(c.Columns) > SpecBytesMax || len(c.Changed) > ErrorBytesMax || len(c.Need) > ErrorBytesMax || len(c.Miss) > ErrorBytesMax || len(c.Origin) > ErrorBytesMax ||
-		len(c.Inactive) > ErrorBytesMax:
+		len(c.Inactive) > ErrorBytesMax || (c.OutboxID != nil && len(*c.OutboxID) > ErrorBytesMax):
 		return refuse(CodeInvalid, "columns, change or cause out of bounds")
 	case c.Misfits != nil && !misfitsInBounds(*c.Misfits):
 		return refuse(CodeInvalid, "misfits out of bounds")
@@ -308,6 +312,10 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	}
 	if c.Origin != "" {
 		m.Origin = c.Origin
+		s.mappings.set(c.Mapping, m)
+	}
+	if c.OutboxID != nil {
+		m.OutboxID = *c.OutboxID
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.HadOutbox || (m.HadOutbox && c.Miss != "") {

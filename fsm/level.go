@@ -59,10 +59,11 @@ func (c PutCache) reduced() Command {
 	return c
 }
 
-func (c ObserveTable) level() int { return levelIf(c.OldKeysLastMs > 0) }
+func (c ObserveTable) level() int { return levelIf(c.OldKeysLastMs > 0 || c.OutboxID != nil) }
 
 func (c ObserveTable) reduced() Command {
 	c.OldKeysLastMs = 0
+	c.OutboxID = nil
 	return c
 }
 

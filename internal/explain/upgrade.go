@@ -12,6 +12,7 @@ func AwaitingUpgrade() []string {
 		"An adopted cache that gets parents is no longer compared with its table.",
 		"The capture method direct is stored as outbox, so its barriers can pass if the source has an outbox.",
 		"A cache that is adopted with values that Quiesce cannot read is in step at once, although its earlier keys may be stale.",
+		"A TRUNCATE of the table quiesce_outbox causes no repair.",
 	}
 }
 

@@ -33,17 +33,23 @@ type sighting struct {
 	tried    time.Time // when that try began
 	wanted   bool      // a caller gave up before its check had ended
 	origin   string    // the log does not keep it while a member is of an older release
+	ids      origin    // as its last complete check has read them, without the triggers
 }
 
 // Way returns a mapping's way. It may be called within Log.View.
 func (c *TableChecks) Way(m fsm.Mapping) health.Way {
 	c.mu.Lock()
-	seen := c.seen[m.Name]
+	seen, looks := c.seen[m.Name], c.truncations[m.Source]
+	isOutdated := looks.outdates(m.Name, seen)
+	if looks != nil {
+		seen.Truncations = looks.last
+	}
 	c.mu.Unlock()
+
 	switch {
 	case seen.revision != m.Revision || seen.Name == "":
 		seen.Way = health.Way{Name: c.declaredWay(m)}
-	case seen.index != m.Index: // the table has changed since, and may have lost its triggers
+	case seen.index != m.Index || isOutdated: // the table has changed since, and may have lost its triggers
 		seen.Checked = time.Time{}
 	}
 	if seen.Name == api.WayBinlog && c.Capture != nil {
@@ -89,13 +95,14 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 	}
 	if err == nil {
 		now.Checked = began
+		now.ids = origin{server: found.server, table: found.table, outbox: found.outbox}
 		now.origin, err = c.conclude(ctx, record, before, now.Way, found)
 	}
 
 	if err != nil {
 		now.Way, now.origin = health.Way{}, before.origin
 		if before.index == now.index {
-			now.Way = before.Way
+			now.Way, now.ids = before.Way, before.ids
 		}
 		now.Doubt, now.Next = "its table could not be checked: "+PublicReason(err), "quiesce mapping check "+name
 	}
@@ -113,8 +120,9 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 	}
 }
 
-// origin identifies a table and its triggers. A part is empty if it could not be seen.
-type origin struct{ server, table, triggers string }
+// origin identifies a table, its triggers and the outbox table. A part is empty if it could not be seen. The record has the last part in a
+// field of its own, because earlier releases compare the others as a text.
+type origin struct{ server, table, triggers, outbox string }
 
 // wrong is in place of a part of an origin while changes are missed because of it.
 const wrong = "wrong"
@@ -209,7 +217,12 @@ func originOf(storage mysql.Storage, spec mapping.Spec) origin {
 	for _, table := range spec.Tables() {
 		ids = strings.TrimSpace(ids + " " + storage.Of(table))
 	}
-	return origin{server: digest(storage.Server), table: digest(ids)}
+
+	found := origin{server: digest(storage.Server), table: digest(ids)}
+	if spec.Way != mapping.WayBinlog {
+		found.outbox = digest(storage.Of("quiesce_outbox"))
+	}
+	return found
 }
 
 // observeFiltered is observe for the way binlog. A server that filters its log judges DDL by the session's default database, so
@@ -277,7 +290,9 @@ func (c *TableChecks) storageOf(ctx context.Context, source string, since time.T
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.storage[source] = last
+	if last.began.After(c.storage[source].began) {
+		c.storage[source] = last
+	}
 	return last.Storage, nil
 }
 
@@ -295,7 +310,19 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 		c.logger.Info("missed changes of a mapping's table would go unnoticed", "mapping", record.Name, "reason", way.Doubt, "next", way.Next)
 	}
 
-	was, command := parseOrigin(known), observe.Origin(record.Name, found.String())
+	was := parseOrigin(known)
+	was.outbox = record.OutboxID
+	if c.log.Level() < fsm.Level { // the record cannot keep it yet
+		found.outbox = ""
+	}
+
+	// A reading can lack a table that is being truncated, and the next one must still be compared with the former id.
+	if was.server == found.server && was.table != wrong {
+		found.table = cmp.Or(found.table, was.table)
+		found.outbox = cmp.Or(found.outbox, was.outbox)
+	}
+
+	command := observe.Origin(record.Name, found.String())
 	differs := func(a, b string) bool { return a != "" && b != "" && a != b && was.server == found.server } // failovers are judged elsewhere
 	switch {
 	case found == was || found == origin{}:
@@ -314,8 +341,13 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 		command.Origin = found.String()
 	case differs(was.table, found.table):
 		command.Need = "its table was truncated, restored or rebuilt"
+	case differs(was.outbox, found.outbox):
+		command.Need = "the table quiesce_outbox was truncated, restored or rebuilt, and may have lost changes"
 	}
 
+	if found.outbox != was.outbox {
+		command.OutboxID = &found.outbox
+	}
 	if _, err := c.log.Propose(ctx, fsm.Op{Command: command}); err != nil {
 		return "", err
 	}
