@@ -51,6 +51,13 @@ func levelIf(isSet bool) int {
 	return 0
 }
 
+func (c NewRollout) level() int { return levelIf(c.RememberStops) }
+
+func (c NewRollout) reduced() Command {
+	c.RememberStops = false
+	return c
+}
+
 func (c PutCache) level() int { return max(c.Mapping.level(), levelIf(c.HasOldKeys)) }
 
 func (c PutCache) reduced() Command {

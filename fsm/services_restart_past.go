@@ -40,15 +40,15 @@ func (r restartRun) noteAbsent(service Service) {
 
 	// An instance that an unsuccessful rollout has stopped may be down because of its release, so it goes on filling the canary.
 	r.Absent = r.s.lacks(service)
-	if doubt := record.Suspicion; doubt != nil && doubt.Expected == 0 {
-		r.Absent = 0
-	} else if doubt != nil {
-		started := r.s.countMembers(service.Name, func(v Instance) bool { return v.latestStart() > doubt.First })
-		withFormer := r.s.countMembers(service.Name, func(v Instance) bool { return v.latestStart() > doubt.First && doubt.clears(v) })
-
-		// Neither the instances of a scale-up nor absent hosts that have returned have replaced a stopped one.
-		back := max(0, started-max(0, r.s.expected(service)-doubt.Expected)-min(withFormer, doubt.Absent))
-		r.Absent = max(0, r.Absent-max(0, doubt.Reached-back))
+	if r.p.RemembersStops {
+		r.ExpectedAtStart = r.s.expected(service)
+	}
+	if record.Suspicion != nil {
+		down := r.s.stillDown(service, *record.Suspicion)
+		r.Absent = max(0, r.Absent-len(down))
+		if r.p.RemembersStops {
+			r.StoppedNames = down
+		}
 	}
 
 	// The release of a later service is installed while the earlier ones are restarted.
@@ -60,6 +60,36 @@ func (r restartRun) noteAbsent(service Service) {
 		v, _ := r.s.instances.get(p.name)
 		r.AbsentAt = max(r.AbsentAt, v.AwaitedUntil)
 	}
+}
+
+// stillDown returns the names of the instances that unsuccessful rollouts have stopped, and that have not come back.
+func (s *services) stillDown(service Service, doubt suspicion) (down []string) {
+	if doubt.StoppedSince == 0 {
+		return make([]string, s.estimateStillDown(service, doubt))
+	}
+
+	keepsNames := false
+	for _, name := range doubt.Stopped {
+		if _, isBack := s.named[serviceName{service.Name, name}]; isBack {
+			keepsNames = true
+		} else {
+			down = append(down, name)
+		}
+	}
+
+	// Where each start may have another name, the replacements can only be counted.
+	if !keepsNames {
+		down = down[min(len(down), s.replacements(service, doubt, doubt.StoppedSince)):]
+	}
+	return down[:min(len(down), s.lacks(service))]
+}
+
+// replacements counts the instances that have started after a token. Those of a scale-up, and absent hosts that have returned with the
+// former release, have replaced nothing.
+func (s *services) replacements(service Service, doubt suspicion, since uint64) int {
+	started := s.countMembers(service.Name, func(v Instance) bool { return v.latestStart() > since })
+	withFormer := s.countMembers(service.Name, func(v Instance) bool { return v.latestStart() > since && doubt.clears(v) })
+	return max(0, started-max(0, s.expected(service)-doubt.Expected)-min(withFormer, doubt.Absent))
 }
 
 // hasGoneDown reports whether a service that seems idle has lost its instances otherwise than on purpose. One of them has just crashed and
@@ -81,8 +111,11 @@ func (r restartRun) hasGoneDown(service Service) bool {
 
 // isIdle reports whether a service has no instance because it was stopped on purpose, or has never run. Otherwise its platform is
 // about to start one.
-func (s *services) isIdle(service Service) bool {
+func (s *services) isIdle(p Rollout, service Service) bool {
 	if s.members.count(service.Name) > 0 {
+		return false
+	}
+	if p.RemembersStops && service.Replicas > 0 && !s.wasShutDown(service.Name) {
 		return false
 	}
 
@@ -101,6 +134,22 @@ func (s *services) isIdle(service Service) bool {
 	isRestarting := last.AwaitedUntil != 0 && !last.signalled()
 	wasAccepted := last.Counted && s.expected(service) == 0
 	return !isRestarting && (last.Crash == "" || wasAccepted)
+}
+
+// wasShutDown reports whether the instances of a service were removed on purpose, and none has taken their place since.
+func (s *services) wasShutDown(service string) (found bool) {
+	record, _ := s.records.get(service)
+	if len(record.Highs) == 0 {
+		return record.Grants > 0
+	}
+
+	// A shutdown cannot remove the instance of a host that is down, so that one is still counted.
+	s.rollouts.ascend(0, func(_ uint64, p Rollout) bool {
+		isShutdown := p.Rules.Intent == RolloutShutdown && p.State == RolloutSucceeded && slices.Contains(p.Rules.Services, service)
+		found = isShutdown && p.EndedAt >= record.Highs[len(record.Highs)-1].At
+		return !found
+	})
+	return found
 }
 
 // lastEnded returns the ended instances of a service that the state still has, the latest first.

@@ -183,7 +183,7 @@ func TestPast_HostThatReturnsDoesNotStandInForADeadCanary(t *testing.T) {
 func TestPast_StoppedServiceIsSkippedUnlessACrashedInstanceMayComeBack(t *testing.T) {
 	t.Parallel()
 	for state, afterMs := range map[RolloutState]uint64{RolloutSucceeded: RestartWaitDefaultMs, RolloutRunning: 1000} {
-		h := newHosts(t, PutService{Replicas: 2}, 2)
+		h := newHosts(t, PutService{}, 2)
 		h.do(DrainInstance{ID: h.current[0], Incarnation: h.incarnation(h.current[0]), Intent: IntentRestart, KillInMs: 1, Crash: "exit code 1"})
 		h.exit(0)
 		h.pass(1000)

@@ -13,6 +13,9 @@ type progress struct {
 	Unrecovered []string `cbor:"34,keyasint,omitempty" json:",omitempty"` // names of the failed instances that the service still lacks
 	Overtaken   []string `cbor:"35,keyasint,omitempty" json:",omitempty"` // ids of starting instances for which no other may stand in
 	Stuck       []uint64 `cbor:"36,keyasint,omitempty" json:",omitempty"` // starts of the processes that have the release, and are outdated nevertheless
+
+	// StoppedNames has the instances that the step has stopped, and those of unsuccessful rollouts that were still down when it began.
+	StoppedNames []string `cbor:"37,keyasint,omitempty" json:",omitempty"`
 }
 
 // tallies is the part of a progress that can be compared with ==.
@@ -41,6 +44,8 @@ type tallies struct {
 	Absent          int    `cbor:"24,keyasint,omitempty" json:",omitempty"` // at most so many of them are still missing
 	AbsentAt        uint64 `cbor:"25,keyasint,omitempty" json:",omitempty"` // cluster time until which one of them was awaited
 	LacksOnlyAbsent bool   `cbor:"26,keyasint,omitempty" json:",omitempty"` // the step has restarted all others
+
+	ExpectedAtStart int `cbor:"29,keyasint,omitempty" json:",omitempty"` // only with RemembersStops
 
 	// The wait for instances that are missing.
 	DueAt      uint64 `cbor:"13,keyasint,omitempty"` // cluster time at which it ends; 0 if the step does not wait
@@ -77,13 +82,14 @@ func (g *progress) clone() *progress {
 		return &progress{}
 	}
 	return &progress{tallies: g.tallies, Failed: slices.Clone(g.Failed), Spared: slices.Clone(g.Spared), Lost: slices.Clone(g.Lost),
-		Recycled: slices.Clone(g.Recycled), Unrecovered: slices.Clone(g.Unrecovered), Overtaken: slices.Clone(g.Overtaken), Stuck: slices.Clone(g.Stuck)}
+		Recycled: slices.Clone(g.Recycled), Unrecovered: slices.Clone(g.Unrecovered), Overtaken: slices.Clone(g.Overtaken), Stuck: slices.Clone(g.Stuck),
+		StoppedNames: slices.Clone(g.StoppedNames)}
 }
 
 func (g *progress) equal(other *progress) bool {
 	return other != nil && g.tallies == other.tallies && slices.Equal(g.Failed, other.Failed) && slices.Equal(g.Spared, other.Spared) &&
 		slices.Equal(g.Lost, other.Lost) && slices.Equal(g.Recycled, other.Recycled) && slices.Equal(g.Unrecovered, other.Unrecovered) &&
-		slices.Equal(g.Overtaken, other.Overtaken) && slices.Equal(g.Stuck, other.Stuck)
+		slices.Equal(g.Overtaken, other.Overtaken) && slices.Equal(g.Stuck, other.Stuck) && slices.Equal(g.StoppedNames, other.StoppedNames)
 }
 
 // recount counts the instances, and stores what follows from that. No other function changes the progress because of a count.

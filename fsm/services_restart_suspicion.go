@@ -17,9 +17,13 @@ type suspicion struct {
 
 	// Only rollouts with KnowsPast set these.
 	Reached  int    `cbor:"6,keyasint,omitempty" json:",omitempty"` // the instances that had started since or were down at the end, without the absent ones
-	Expected int    `cbor:"8,keyasint,omitempty" json:",omitempty"` // the expected number at that end; 0 if Reached is unknown
+	Expected int    `cbor:"8,keyasint,omitempty" json:",omitempty"` // the expected number at that end, or at StoppedSince; 0 if Reached is unknown
 	Absent   int    `cbor:"9,keyasint,omitempty" json:",omitempty"` // at that end
 	Former   string `cbor:"7,keyasint,omitempty" json:",omitempty"` // see formerRelease
+
+	// Rollouts with RemembersStops set these in place of Reached.
+	Stopped      []string `cbor:"10,keyasint,omitempty" json:",omitempty"` // progress.StoppedNames of the last one that has reached the service
+	StoppedSince uint64   `cbor:"11,keyasint,omitempty" json:",omitempty"` // when its step began
 }
 
 // clears reports whether an instance has the release that ran before the unsuccessful rollouts.
@@ -38,8 +42,8 @@ func (r Record) suspects(v Instance) bool {
 // recordSuspicion updates the record of each service of a restart that has ended. That includes those that it has not reached, because
 // their release was installed too.
 func (s *services) recordSuspicion(p Rollout) {
-	began, last := p.Steps[0].Since, p.Steps[p.Step]
-	hasReachedAll := p.State == RolloutFailed && last.Begun && last.Progress.LacksOnlyAbsent
+	began, failed := p.Steps[0].Since, p.failedStep()
+	hasReachedAll := p.State == RolloutFailed && failed.Begun && failed.Progress.LacksOnlyAbsent
 	for i, step := range p.Steps {
 		hasNoSuspects := began == 0 || s.wasIdle(p, step)
 		if hasNoSuspects && p.State != RolloutSucceeded {
@@ -64,16 +68,20 @@ func (s *services) recordSuspicion(p Rollout) {
 	}
 }
 
-// withReach adds to a suspicion how many instances an unsuccessful rollout can have reached, and which release it has not installed.
+// withReach adds to a suspicion which instances an unsuccessful rollout has stopped, and which release it has not installed.
 func (s *services) withReach(doubt suspicion, isFirst bool, p Rollout, step RolloutStep) suspicion {
 	service, _ := s.services.get(step.Service)
 	if isFirst || step.Begun {
 		doubt.Expected = s.expected(service)
 	}
 	if step.Begun {
-		untouched := s.countMembers(step.Service, func(v Instance) bool { return v.Ticket == 0 && v.latestStart() <= doubt.First })
-		doubt.Reached = max(0, s.expected(service)-step.Progress.Absent-untouched)
 		doubt.Absent = step.Progress.Absent
+		if p.RemembersStops {
+			doubt.Stopped, doubt.StoppedSince, doubt.Reached = step.Progress.StoppedNames, step.Since, 0
+			doubt.Expected = step.Progress.ExpectedAtStart
+		} else {
+			doubt.Reached = s.estimateReached(service, doubt)
+		}
 	}
 
 	doubt.Former = s.formerRelease(doubt, isFirst, p, step.Service)
@@ -115,5 +123,5 @@ func (s *services) wasIdle(p Rollout, step RolloutStep) bool {
 
 	service, _ := s.services.get(step.Service)
 	endedMeanwhile := func(v Instance) bool { return v.EndedAt > p.StartedAt }
-	return s.isIdle(service) && !slices.ContainsFunc(s.lastEnded(service.Name), endedMeanwhile)
+	return s.isIdle(p, service) && !slices.ContainsFunc(s.lastEnded(service.Name), endedMeanwhile)
 }

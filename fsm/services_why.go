@@ -300,7 +300,7 @@ func (s *services) WhyRollout(p Rollout) Why {
 		w := p.whyEnded(name + " has failed")
 		if p.Failure != "" {
 			w.Next = "Look at that instance's log. Then install the former release or a fix, and start a new rollout."
-		} else if step := p.Steps[p.Step]; step.Progress != nil && step.Progress.LacksOnlyAbsent {
+		} else if step := p.failedStep(); step.Progress != nil && step.Progress.LacksOnlyAbsent {
 			w.Next = fmt.Sprintf("All instances that run have been restarted. If the others will return, retry with --halt-after %d. To lower the "+
 				"expected number for good: quiesce service accept %s", step.Progress.Absent+1, text.Shell(step.Service))
 		} else if step.Progress != nil && step.Progress.Shortage != "" {

@@ -77,6 +77,15 @@ func TestRollouts_ComparedWithAnEarlierLevel(t *testing.T) {
 		all := seeds[difference]
 		t.Logf("%s: %d histories, such as %v", difference, len(all), all[:min(len(all), 8)])
 	}
+
+	if violations > earlierViolations {
+		t.Error("got more violations than the earlier level has")
+	}
+	for _, falseSuccess := range []string{"violates " + badFails, "violates " + noneIsMissing} {
+		if all := seeds[falseSuccess+", worse"]; len(all) > 0 {
+			t.Errorf("got a false success that the earlier level does not have: %s with the seeds %v", falseSuccess, all)
+		}
+	}
 }
 
 // differences returns in what a history is better or worse than it was.

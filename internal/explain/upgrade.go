@@ -13,6 +13,8 @@ func AwaitingUpgrade() []string {
 		"The capture method direct is stored as outbox, so its barriers can pass if the source has an outbox.",
 		"A cache that is adopted with values that Quiesce cannot read is in step at once, although its earlier keys may be stale.",
 		"A TRUNCATE of the table quiesce_outbox causes no repair.",
+		"A rollout succeeds for a service with declared replicas of which no instance runs.",
+		"Beside a host that is down, a rollout can skip later services, and a fix after a failed rollout may reach no instance.",
 	}
 }
 
