@@ -101,7 +101,7 @@ operators: ## repeat mistakes of operators: new addresses, copied folders, lost 
 rolling: ## restart every instance and node ROUNDS times (default 20) under load, and count failed requests
 	@$(GO) test -c -o bin/rolling ./cluster_test/rolling && $(LONG_TIER) QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
 
-simulation: ## play HISTORIES (default 20000) simulated rollouts with seeds that change each day; SEED names the first; AGAINST=9 compares histories with a past with that level
+simulation: ## play HISTORIES (default 20000) simulated rollouts with seeds that change each day; SEED names the first; AGAINST=10 compares histories with a past with that level
 	$(GO) test -count=1 -timeout=0 -v ./fsm/simulation $(if $(AGAINST),-run Compared -past -against $(AGAINST),-run CanBeRetried) \
 		-histories $(or $(HISTORIES),20000) -seed $(or $(SEED),$$(date -u +%Y%m%d00000))
 

@@ -177,7 +177,7 @@ func checkDerived(s *State) error {
 	}{
 		{"queues", s.queues, fresh.queues}, {"holdings", s.holdings, fresh.holdings}, {"waits", s.waits, fresh.waits},
 		{"asking", s.asking, fresh.asking},
-		{"members", s.members, fresh.members}, {"drains", s.drains, fresh.drains}, {"due", s.due, fresh.due},
+		{"heldNames", s.heldNames, fresh.heldNames}, {"drains", s.drains, fresh.drains}, {"due", s.due, fresh.due},
 		{"held", s.held, fresh.held}, {"unreaped", s.unreaped, fresh.unreaped},
 		{"probes", s.probes, fresh.probes}, {"preparers", s.preparers, fresh.preparers}, {"waiting", s.waiting, fresh.waiting},
 	} {
@@ -193,6 +193,7 @@ func checkDerived(s *State) error {
 		have, want any
 	}{{"uses", s.uses, fresh.uses}, {"owns", s.owns, fresh.owns}, {"holding", s.holding, fresh.holding}, {"revoked", s.revoked, fresh.revoked},
 		{"named", s.named, fresh.named}, {"shares", s.shares, fresh.shares}, {"bytesOf", s.bytesOf, fresh.bytesOf}, {"tokenOf", s.tokenOf, fresh.tokenOf},
+		{"members", s.members, fresh.members}, {"ended", s.ended, fresh.ended}, // the addresses of their rows
 		{"occupied", s.occupied, fresh.occupied}, {"working", s.working, fresh.working},
 		{"reserved", s.reserved, fresh.reserved}, {"reservedOf", s.reservedOf, fresh.reservedOf}, {"announced", s.announced, fresh.announced},
 		{"batchBytes", s.batchBytes, fresh.batchBytes}, {"batchedRows", s.batchedRows, fresh.batchedRows},

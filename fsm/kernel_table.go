@@ -19,6 +19,7 @@ type table[K ordered, V any] interface {
 	len() int
 	has(K) bool
 	get(K) (V, bool)
+	peek(K) *V // returns the stored value without a copy, or nil; it is valid until the row changes
 	set(K, V)
 	put(K, V) // stores a row without notifying watchers
 	delete(K) (V, bool)
@@ -123,6 +124,13 @@ func (t *rowTree[K, V]) get(k K) (v V, ok bool) {
 		return r.(*row[K, V]).value, true
 	}
 	return v, false
+}
+
+func (t *rowTree[K, V]) peek(k K) *V {
+	if r, ok := t.tree.Get(k); ok {
+		return &r.(*row[K, V]).value
+	}
+	return nil
 }
 
 func (t *rowTree[K, V]) set(k K, v V) {

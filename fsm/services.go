@@ -19,13 +19,15 @@ type services struct {
 	cleanups  table[uint64, Cleanup]
 
 	// Derived from the tables, rebuilt by reindex, no part of the digest.
-	members  index                  // service / live instance, in the order of registration
-	drains   index                  // service / queued instance, first to be granted first
-	held     index                  // service / ended instance whose replacement is awaited
-	unreaped index                  // "" / ended instance that the reaper must clean up after
-	named    map[serviceName]string // live instance
-	occupied map[string]occupancy
-	working  map[string]uint64 // service -> running or paused rollout
+	members   roster                 // the live instances
+	ended     roster                 // the others
+	drains    index                  // service / queued instance, first to be granted first
+	held      index                  // service / ended instance whose replacement is awaited
+	heldNames index                  // the same, grouped by service and name
+	unreaped  index                  // "" / ended instance that the reaper must clean up after
+	named     map[serviceName]string // live instance
+	occupied  map[string]occupancy
+	working   map[string]uint64 // service -> running or paused rollout
 
 	onGrant func(Instance) // test hook, called at each drain grant; nil outside tests
 }
@@ -39,13 +41,15 @@ func newServices(k *kernel) *services {
 		rollouts:  newTable[uint64, Rollout](k, "rollouts").large(),
 		cleanups:  newTable[uint64, Cleanup](k, "cleanups").large(),
 
-		members:  newIndex(),
-		drains:   newIndex(),
-		held:     newIndex(),
-		unreaped: newIndex(),
-		named:    map[serviceName]string{},
-		occupied: map[string]occupancy{},
-		working:  map[string]uint64{},
+		members:   roster{},
+		ended:     roster{},
+		heldNames: newIndex(),
+		drains:    newIndex(),
+		held:      newIndex(),
+		unreaped:  newIndex(),
+		named:     map[serviceName]string{},
+		occupied:  map[string]occupancy{},
+		working:   map[string]uint64{},
 	}
 }
 
@@ -360,7 +364,7 @@ func (c DeleteService) apply(s *services) Result {
 	case s.working[c.Name] != 0:
 		return refuse(CodeServiceInUse, "a rollout of the service is running")
 	}
-	if _, live := s.members.first(c.Name); live {
+	if s.members.count(c.Name) > 0 {
 		return refuse(CodeServiceInUse, "the service has live instances")
 	}
 	s.forgetAwaited(c.Name)

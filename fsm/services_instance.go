@@ -265,9 +265,10 @@ func (s *services) putInstance(v Instance) Instance {
 func (s *services) indexInstance(v Instance) {
 	s.occupy(v, 1)
 	if v.State.Live() {
-		s.members.add(pair{group: v.Service, num: v.Incarnation, name: v.ID})
+		s.members.add(s.instances.peek(v.ID))
 		s.named[serviceName{v.Service, v.Name}] = v.ID
 	} else {
+		s.ended.add(s.instances.peek(v.ID))
 		s.setTimer(timer{due: v.KeptUntil, what: timerInstance, key: v.ID})
 	}
 	if v.State == InstanceQueued {
@@ -275,6 +276,7 @@ func (s *services) indexInstance(v Instance) {
 	}
 	if v.AwaitedUntil != 0 {
 		s.held.add(pair{group: v.Service, num: v.Incarnation, name: v.ID})
+		s.heldNames.add(pair{group: nameGroup(v.Service, v.Name), num: v.Incarnation, name: v.ID})
 	}
 	if v.Unreaped {
 		s.unreaped.add(pair{num: v.Incarnation, name: v.ID})
@@ -297,11 +299,15 @@ func (s *services) timeInstance(what timerKind, due uint64, id string) {
 
 func (s *services) unindexInstance(v Instance) {
 	s.occupy(v, -1)
-	s.members.remove(pair{group: v.Service, num: v.Incarnation, name: v.ID})
+	s.members.remove(&v)
+	s.ended.remove(&v)
 	if s.named[serviceName{v.Service, v.Name}] == v.ID {
 		delete(s.named, serviceName{v.Service, v.Name})
 	}
-	s.held.remove(pair{group: v.Service, num: v.Incarnation, name: v.ID})
+	if v.AwaitedUntil != 0 {
+		s.held.remove(pair{group: v.Service, num: v.Incarnation, name: v.ID})
+		s.heldNames.remove(pair{group: nameGroup(v.Service, v.Name), num: v.Incarnation, name: v.ID})
+	}
 	s.unreaped.remove(pair{num: v.Incarnation, name: v.ID})
 	if v.State == InstanceQueued {
 		s.drains.remove(queuePair(v))
@@ -331,6 +337,7 @@ func (s *services) instanceDue(id string, due uint64) {
 		return
 	}
 	s.unindexInstance(v)
+	s.ended.remove(&v)
 	s.instances.delete(id)
 }
 
@@ -460,8 +467,9 @@ func (s *services) Instances(from string, visit func(Instance) bool) {
 
 // Members visits the live instances of a service in the order of their registration.
 func (s *services) Members(service string, visit func(Instance) bool) {
-	s.members.each(service, func(p pair) bool {
-		v, _ := s.instances.get(p.name)
-		return visit(v)
-	})
+	for _, v := range s.members[service] {
+		if !visit(*v) {
+			return
+		}
+	}
 }

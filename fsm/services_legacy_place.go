@@ -180,12 +180,12 @@ func (r *rolloutRun) fillVacancies() (starting []Instance) {
 	}
 
 	var others []Instance
-	for _, member := range r.s.members.all(r.step.Service) {
-		if placed[member.name] {
+	for _, id := range r.s.members.ids(r.step.Service) {
+		if placed[id] {
 			continue
 		}
 
-		v, _ := r.s.instances.get(member.name)
+		v, _ := r.s.instances.get(id)
 		i, hasPlace := placeOf[v.Name]
 		switch {
 		case v.started() < r.step.Since: // it was lost when the step began, and is back

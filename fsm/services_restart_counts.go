@@ -91,21 +91,22 @@ func (r restartRun) countInstances() (c instanceCounts) {
 	c.expected, c.highest = r.s.expected(c.Service), record.highest()
 
 	serving := 0
-	r.s.Members(c.Name, func(v Instance) bool {
+	c.outdated = make([]member, 0, r.s.members.count(c.Name))
+	for _, v := range r.s.members[c.Name] {
 		m := member{id: v.ID, name: v.Name, started: v.started(), isAvailable: v.Available() && v.Crash == "", isStopping: v.Ticket != 0,
-			isSuspect: record.suspects(v), isOutOfService: v.outOfService() || v.State == InstancePaused, hasServed: v.Served, mayBeNew: v.MayBeNew}
+			isSuspect: record.Suspicion != nil && record.suspects(*v), isOutOfService: v.outOfService() || v.State == InstancePaused, hasServed: v.Served, mayBeNew: v.MayBeNew}
 		if m.hasServed && !m.isStopping {
 			serving++
 		}
 
 		isRestarting := m.isStopping && !v.removed()
 		isPausedBystander := r.p.KnowsPast && v.State == InstancePaused && v.Served && v.latestStart() < r.step.Since &&
-			record.Suspicion != nil && record.Suspicion.clears(v) // so this is a rollback
-		switch {
-		case isPausedBystander && !r.p.isOutdated(r.step, v):
+			record.Suspicion != nil && record.Suspicion.clears(*v) // so this is a rollback
+		switch isOutdated := r.p.isOutdated(r.step, v); {
+		case isPausedBystander && !isOutdated:
 			c.spared++
-		case !r.p.isOutdated(r.step, v):
-			r.countNew(&c, &v, m)
+		case !isOutdated:
+			r.countNew(&c, v, m)
 		case isRestarting || !slices.Contains(r.Spared, m.started):
 			c.countOutdated(m)
 			if v.State == InstanceQueued && v.Rollout == r.p.ID {
@@ -116,9 +117,10 @@ func (r restartRun) countInstances() (c instanceCounts) {
 		default:
 			c.standing++
 		}
-		return true
-	})
-	slices.SortStableFunc(c.outdated, inStopOrder)
+	}
+	if !slices.IsSortedFunc(c.outdated, inStopOrder) {
+		slices.SortStableFunc(c.outdated, inStopOrder)
+	}
 
 	switch {
 	case r.Stopped > 0:
@@ -300,10 +302,10 @@ func sooner(a, b uint64) uint64 {
 }
 
 // started returns the first incarnation of the instance's process.
-func (v Instance) started() uint64 { return cmp.Or(v.FirstIncarnation, v.Incarnation) }
+func (v *Instance) started() uint64 { return cmp.Or(v.FirstIncarnation, v.Incarnation) }
 
 // latestStart returns the latest incarnation with which the instance's process may have started.
-func (v Instance) latestStart() uint64 {
+func (v *Instance) latestStart() uint64 {
 	if v.MayBeNew {
 		return v.Incarnation
 	}
@@ -311,4 +313,4 @@ func (v Instance) latestStart() uint64 {
 }
 
 // outOfService reports whether a live instance does not serve, so that it may stop without room in the budget.
-func (v Instance) outOfService() bool { return v.Failing != "" || v.State == InstanceRegistered }
+func (v *Instance) outOfService() bool { return v.Failing != "" || v.State == InstanceRegistered }

@@ -100,7 +100,7 @@ func (r restartRun) hasGoneDown(service Service) bool {
 		return false
 	}
 
-	mayComeBack := func(v Instance) bool {
+	mayComeBack := func(v *Instance) bool {
 		return v.Crash != "" && v.Counted && v.Successor == "" && r.s.counters.Now < v.EndedAt+service.RestartWaitMs
 	}
 	wasRunning := r.p.Step > 0 && !r.step.WasStopped
@@ -153,14 +153,9 @@ func (s *services) wasShutDown(service string) (found bool) {
 }
 
 // lastEnded returns the ended instances of a service that the state still has, the latest first.
-func (s *services) lastEnded(service string) (ended []Instance) {
-	s.instances.ascend("", func(_ string, v Instance) bool {
-		if v.Service == service && !v.State.Live() {
-			ended = append(ended, v)
-		}
-		return true
-	})
-	slices.SortFunc(ended, func(a, b Instance) int {
+func (s *services) lastEnded(service string) []*Instance {
+	ended := slices.Clone(s.ended[service])
+	slices.SortFunc(ended, func(a, b *Instance) int {
 		return cmp.Or(cmp.Compare(b.EndedAt, a.EndedAt), cmp.Compare(b.Incarnation, a.Incarnation))
 	})
 	return ended

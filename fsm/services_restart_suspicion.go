@@ -122,6 +122,6 @@ func (s *services) wasIdle(p Rollout, step RolloutStep) bool {
 	}
 
 	service, _ := s.services.get(step.Service)
-	endedMeanwhile := func(v Instance) bool { return v.EndedAt > p.StartedAt }
-	return s.isIdle(p, service) && !slices.ContainsFunc(s.lastEnded(service.Name), endedMeanwhile)
+	endedMeanwhile := func(v *Instance) bool { return v.EndedAt > p.StartedAt }
+	return s.isIdle(p, service) && !slices.ContainsFunc(s.ended[service.Name], endedMeanwhile)
 }

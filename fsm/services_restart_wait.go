@@ -113,7 +113,7 @@ func (r restartRun) awaitEarlierServices(c instanceCounts) bool {
 	for _, step := range r.p.Steps[:r.p.Step] {
 		isDown := r.s.countMembers(step.Service, func(v Instance) bool { return !v.outOfService() }) == 0
 		r.s.Members(step.Service, func(v Instance) bool {
-			if isDown && v.Failing != "" && !r.p.isOutdated(&step, v) {
+			if isDown && v.Failing != "" && !r.p.isOutdated(&step, &v) {
 				failing = append(failing, v)
 			}
 			return isDown

@@ -200,15 +200,10 @@ func (s *services) whyNoRoom(service Service, asks Instance) Why {
 	if required == 0 && available == 0 {
 		w.Text = "No instance of " + service.Name + " is available."
 	}
-	var absent []Instance
-	s.Members(service.Name, func(v Instance) bool {
-		if v.Served && v.ID != asks.ID && countOf(v).available == 0 {
-			absent = append(absent, v)
+	for _, v := range s.members[service.Name] {
+		if v.Served && !v.Available() && v.ID != asks.ID && len(w.Children) <= whyChildrenMax {
+			w.Children = append(w.Children, s.whyUnavailable(*v))
 		}
-		return len(absent) <= whyChildrenMax
-	})
-	for _, v := range absent {
-		w.Children = append(w.Children, s.whyUnavailable(v))
 	}
 	if missing := s.missing(service); missing > 0 {
 		w.Children = append(w.Children, s.whyMissing(service, missing))
@@ -235,16 +230,7 @@ func instances(n int) string {
 
 // whyMissing names the instances that ended last and have no replacement.
 func (s *services) whyMissing(service Service, missing int) Why {
-	var ended []Instance
-	s.instances.ascend("", func(_ string, v Instance) bool {
-		if v.Service == service.Name && !v.State.Live() && v.Served && v.Intent != IntentRemove && v.Successor == "" {
-			ended = append(ended, v)
-		}
-		return true
-	})
-	slices.SortFunc(ended, func(a, b Instance) int {
-		return cmp.Or(cmp.Compare(b.EndedAt, a.EndedAt), cmp.Compare(b.Incarnation, a.Incarnation))
-	})
+	ended := slices.DeleteFunc(s.lastEnded(service.Name), func(v *Instance) bool { return !v.Served || v.Intent == IntentRemove || v.Successor != "" })
 	expected := s.expected(service)
 	verb := "are"
 	if missing == 1 {
@@ -255,8 +241,11 @@ func (s *services) whyMissing(service Service, missing int) Why {
 	if expected == 1 {
 		w.Text = "The only instance of " + service.Name + " is missing."
 	}
-	for _, v := range ended[:min(missing, len(ended))] {
-		w.Children = append(w.Children, s.WhyInstance(v))
+
+	// Only the causes that the list keeps are explained.
+	w.Children = append(w.Children, make([]Why, min(missing, len(ended)))...)
+	for i := range min(len(w.Children), whyChildrenMax) {
+		w.Children[i] = s.WhyInstance(*ended[i])
 	}
 	w.Children = shortened(w.Children)
 	return w
@@ -347,7 +336,7 @@ func (s *services) whyOthersAreDown(p Rollout, step RolloutStep) (out []Why) {
 
 	s.Members(step.Service, func(v Instance) bool {
 		isFailing := v.Served && v.Failing != ""
-		isNewAndDown := !p.isOutdated(&step, v) && (v.State == InstancePaused || isFailing || v.Ticket != 0)
+		isNewAndDown := !p.isOutdated(&step, &v) && (v.State == InstancePaused || isFailing || v.Ticket != 0)
 		isSparedAndStopping := slices.Contains(step.Progress.Spared, v.started()) && v.Ticket != 0 && !v.removed()
 		isNamed := func(t RolloutTarget) bool { return t.State == TargetWaiting && t.Successor == v.ID }
 		if (isNewAndDown || isSparedAndStopping) && !slices.ContainsFunc(step.Targets, isNamed) {
@@ -403,15 +392,10 @@ func (s *services) starting(service, name string) (found Instance, ok bool) {
 	}
 
 	// An instance with another name counts only if it does not continue an ended one of its own name.
-	awaited := map[string]bool{}
-	s.held.each(service, func(p pair) bool {
-		ended, _ := s.instances.get(p.name)
-		awaited[ended.Name] = true
-		return true
-	})
-	s.Members(service, func(v Instance) bool {
-		found, ok = v, !v.Served && !awaited[v.Name]
-		return !ok
-	})
-	return found, ok
+	for _, v := range s.members[service] {
+		if !v.Served && !s.awaitsName(service, v.Name) {
+			return *v, true
+		}
+	}
+	return found, false
 }
