@@ -40,7 +40,7 @@ func (k *dbConnector) Connect(ctx context.Context) (driver.Conn, error) {
 		statement.TraceOf(ctx).NoteError(err)
 		return nil, err
 	}
-	c := &dbConn{inner: inner, watch: k.watch, turn: make(chan struct{}, 1), cut: newEnding()}
+	c := &dbConn{inner: inner, watch: k.watch, turn: make(chan struct{}, 1), cut: newEnding(), takenAt: time.Now()}
 	if k.watch.source != "" {
 		if c.id, c.issuer, err = k.watch.identify(ctx, inner); ctx.Err() != nil {
 			return nil, errors.Join(context.Cause(ctx), inner.Close())
@@ -64,6 +64,7 @@ type dbConn struct {
 	tx     *dbTx // open, or nil; guarded by turn
 
 	plainTxBegan time.Time // of a transaction that a statement such as BEGIN has opened; guarded by turn
+	takenAt      time.Time // from the pool, by its present user; guarded by turn
 
 	busy atomic.Int32 // running statements, open results and transactions
 	gone atomic.Bool  // cut off: nothing more is sent, above all no commit
@@ -96,6 +97,11 @@ func (c *dbConn) begin(ctx context.Context, count *atomic.Int64) (*dbOp, error) 
 		c.unlock()
 		return nil, c.watch.cutOff()
 	}
+	trace := statement.TraceOf(ctx)
+	if err := trace.Admit(c.takenAt); err != nil {
+		c.unlock()
+		return nil, err
+	}
 	if c.tx != nil {
 		count = nil
 		if told, ok := ctx.Value(commitKey{}).(func(string)); ok {
@@ -106,7 +112,7 @@ func (c *dbConn) begin(ctx context.Context, count *atomic.Int64) (*dbOp, error) 
 		return nil, err
 	}
 	c.busy.Add(1)
-	o := &dbOp{conn: c, count: count, trace: statement.TraceOf(ctx)}
+	o := &dbOp{conn: c, count: count, trace: trace}
 	o.trace.AddConnections(1)
 	o.ctx, o.end = context.WithCancel(ctx)
 	o.stop = context.AfterFunc(c.cut.ctx, o.end)
@@ -186,6 +192,9 @@ func (c *dbConn) PrepareContext(ctx context.Context, query string) (driver.Stmt,
 	if c.gone.Load() {
 		return nil, c.watch.cutOff()
 	}
+	if err := statement.TraceOf(ctx).Admit(c.takenAt); err != nil {
+		return nil, err
+	}
 	stmt, err := prepare(ctx, c.inner, query)
 	if err != nil {
 		statement.TraceOf(ctx).NoteError(err)
@@ -263,6 +272,7 @@ func (c *dbConn) ResetSession(ctx context.Context) error {
 		return driver.ErrBadConn
 	}
 	c.plainTxBegan = time.Time{}
+	c.takenAt = time.Now()
 	if r, ok := c.inner.(driver.SessionResetter); ok {
 		return r.ResetSession(ctx)
 	}

@@ -8,8 +8,7 @@ func (c *Cache) inBackground(work func(context.Context)) {
 	c.spawn(func() {
 		ctx, cancel := context.WithCancel(parent)
 		defer cancel()
-		stop := context.AfterFunc(c.life, cancel)
-		defer stop()
+		defer context.AfterFunc(c.life, cancel)()
 		work(ctx)
 	})
 }

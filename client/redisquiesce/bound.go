@@ -130,8 +130,6 @@ func (b *bound) tightenedTo(outer *bound) *bound {
 	return b.cache.boundFor(b.templates(), min(b.maxStale, outer.maxStale), b.strict || outer.strict)
 }
 
-func (b *bound) isStrict() bool { return b != nil && b.strict }
-
 func (b *bound) equals(other *bound) bool {
 	return b.template == other.template && slices.Equal(b.dependsOn, other.dependsOn) && b.maxStale == other.maxStale && b.strict == other.strict
 }

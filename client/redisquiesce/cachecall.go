@@ -1,7 +1,9 @@
 package redisquiesce
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,14 +30,12 @@ type answer struct {
 }
 
 // calls returns one call per key, with the same arguments.
-func (c *Cache) calls(script *redis.Script, keys []string, args ...any) ([]scriptCall, error) {
-	all := make([]scriptCall, len(keys))
-	for i, key := range keys {
-		guard, err := guardOf(c.o.guardPrefix, key)
-		if err != nil {
+func (c *Cache) calls(script *redis.Script, keys []string, args ...any) (all []scriptCall, err error) {
+	for _, key := range keys {
+		if _, err := hasHashTag(key); err != nil {
 			return nil, fmt.Errorf("%q: %w", key, err)
 		}
-		all[i] = scriptCall{script: script, keys: []string{key, guard}, args: args}
+		all = append(all, c.callOf(script, key, args...))
 	}
 	return all, nil
 }
@@ -93,6 +93,7 @@ func (c *Cache) getSome(ctx context.Context, places []place) []answer {
 	c.pipelined(ctx, func(pipe redis.Pipeliner) error {
 		for i, p := range places {
 			commands[i] = p.get(ctx, pipe)
+			commands[i].SetVal(unsent)
 		}
 		return nil
 	})
@@ -125,9 +126,15 @@ func (p place) get(ctx context.Context, from redis.Cmdable) *redis.StringCmd {
 	return from.Get(ctx, p.key)
 }
 
+// unsent is the value of a command in a pipeline until Redis responds. go-redis 9.7.3 discards the error with which the hook of a
+// cluster's node refuses a pipeline, so the commands would look like hits of empty values.
+var unsent = rand.Text()
+
 func readValue(command *redis.StringCmd) answer {
 	value, err := command.Bytes()
 	switch {
+	case string(value) == unsent:
+		return answer{err: cmp.Or(err, errors.New("the command was not sent; a hook of the client may have refused it"))}
 	case err == nil, len(value) > 0 && !isSilence(err): // go-redis 9.14.0 gives the error of a pipeline's first command to all others
 		return answer{word: wordHit, value: value}
 	case errors.Is(err, redis.Nil):

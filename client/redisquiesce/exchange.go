@@ -3,6 +3,7 @@ package redisquiesce
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -77,13 +78,7 @@ func (c *Cache) tooSlowFor(budget context.Context) bool {
 	return limited && !c.isCluster() && time.Until(deadline) < time.Duration(c.lastTook.Load())
 }
 
-func unanswered(n int, err error) []answer {
-	answers := make([]answer, n)
-	for i := range answers {
-		answers[i].err = err
-	}
-	return answers
-}
+func unanswered(n int, err error) []answer { return slices.Repeat([]answer{{err: err}}, n) }
 
 func (c *Cache) isCluster() bool {
 	_, is := c.client.(*redis.ClusterClient)

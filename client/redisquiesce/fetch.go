@@ -284,9 +284,5 @@ func newLeaseID() string { return rand.Text() }
 
 // pollAfter returns the wait before the next attempt. It grows, with jitter.
 func pollAfter(attempt int) time.Duration {
-	bound := pollMax
-	if attempt < 5 {
-		bound = min(pollMax, pollMin<<attempt)
-	}
-	return pollMin + mathrand.N(bound)
+	return pollMin + mathrand.N(min(pollMax, pollMin<<min(attempt, 5)))
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/quiescehq/quiesce/client/internal/statement"
 )
 
 // A load may go on after its last caller for graceFactor times as long as it, or the load before it, has taken. That has a limit because
@@ -29,6 +31,7 @@ type job struct {
 	values      *detached             // nil if it is inline
 	cancel      context.CancelFunc    // nil if it is inline, or has not started
 	running     atomic.Pointer[scope] // of its latest load
+	loan        statement.Loan        // of its owner's connection
 	redisSilent bool                  // callers read it when the job is done
 	outage      error                 // of its latest load
 
@@ -156,6 +159,7 @@ func (c *Cache) loadInBackground(ctx context.Context, misses []*lookup) {
 		own := c.newJob()
 		own.shared = len(batch) == 1
 		own.needsExtra = true
+		own.loan.End()
 		_, jobs := c.assign(context.Background(), batch, own)
 		err := own.start(ctx)
 		for _, j := range jobs {
@@ -173,7 +177,7 @@ func (j *job) start(ctx context.Context) error {
 		return nil
 	}
 	c := j.cache
-	if j.needsExtra && !c.extra.await(ctx) {
+	if j.needsExtra && !c.extra.take(ctx) {
 		j.finish()
 		return context.Cause(ctx)
 	}
@@ -225,7 +229,7 @@ func (j *job) leave(isOwner bool) {
 
 	// A load that takes longer than its callers wait would never be stored, so it goes on as an extra load.
 	wouldBeWasted := j.callers == 0 && !j.extra && len(j.leased) > 0 && j.exclusive.Err() == nil
-	if wouldBeWasted && j.leased[0].mayOutliveCaller() && j.cache.extra.begin() {
+	if wouldBeWasted && j.leased[0].mayOutliveCaller() && j.cache.extra.take(ended) {
 		grace := max(graceMin, graceFactor*time.Since(j.began), graceFactor*j.leased[0].usage.loadTime())
 		j.extra = true
 		j.keptUntil = time.Now().Add(grace)
@@ -247,11 +251,9 @@ func (j *job) cancelIfUnwanted() {
 // makePrivate is called when the loader begins to read in its owner's transaction. Nobody else may have the result, so nobody should
 // wait for it, here or in another process.
 func (j *job) makePrivate() {
-	j.cache.mu.Lock()
-	j.unshareLocked(j.tasks)
-	j.markPrivate() // under the lock, so that no rival sends the owner away during the query that follows
-	j.cache.mu.Unlock()
-
+	j.loan.Borrow() // the query may not carry the loader's context
+	j.unshare(j.tasks)
+	j.markPrivate()
 	j.releaseLeases(ended, func(string) bool { return true })
 }
 

@@ -326,8 +326,7 @@ func (j *job) loadDirectly(ctx context.Context) {
 		return
 	}
 
-	stopRival := j.startRival(ctx, tasks)
-	defer stopRival()
+	defer j.startRival(ctx, tasks)()
 
 	if !c.hasSlot(ctx) && !c.bypasses(ctx) {
 		select {

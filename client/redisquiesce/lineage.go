@@ -17,7 +17,7 @@ import (
 // While the cluster is behind, an unchanged key proves nothing. So the lineage also names the templates of the inner caches, with the
 // time of the oldest value of each. The reader applies its own bound to them.
 
-// lineageKeysMax limits the keys of a lineage. A value that depends on more lives no longer than MaxStale.
+// lineageKeysMax limits the keys of a lineage. A value that depends on more is not stored.
 const lineageKeysMax = 256
 
 // keyVersion identifies one fill of a key.
@@ -28,11 +28,18 @@ type keyVersion struct {
 
 // versionOf returns a number that differs between the fills of a typed key, and between the values of any other key.
 func versionOf(stored []byte) uint64 {
-	if hasHeader(stored) {
-		return binary.BigEndian.Uint64(stored[len(typedMarker):]) ^ binary.BigEndian.Uint64(stored[prefixBytes:])
+	if !hasHeader(stored) {
+		digest := sha256.Sum256(stored)
+		return binary.BigEndian.Uint64(digest[:])
 	}
-	digest := sha256.Sum256(stored)
-	return binary.BigEndian.Uint64(digest[:])
+	if hasFillID(stored) {
+		return headerVersionOf(stored) ^ binary.BigEndian.Uint64(contentsOf(stored).id)
+	}
+	return headerVersionOf(stored)
+}
+
+func headerVersionOf(stored []byte) uint64 {
+	return binary.BigEndian.Uint64(stored[len(typedMarker):]) ^ binary.BigEndian.Uint64(stored[prefixBytes:])
 }
 
 // lineage is what a value has inherited from the cached values that its loader has read.
@@ -64,29 +71,11 @@ func (l *lineage) addAge(name string, loadedMs int64) {
 	}
 }
 
-func (l *lineage) merge(inner lineage) {
-	l.partial = l.partial || inner.partial
-	l.addKeys(inner.keys...)
-	for name, loadedMs := range inner.oldestMs {
-		l.addAge(name, loadedMs)
-	}
-}
-
-// hasStrict reports whether one of the inner caches is strict.
-func (l *lineage) hasStrict() bool {
-	for name := range l.oldestMs {
-		if !strings.HasPrefix(name, "\n") {
-			return true
-		}
-	}
-	return false
-}
-
 // An encoded lineage is a list of records. Each has one of these kinds, a text and a number.
 const (
 	recordKey = iota
 	recordAge
-	recordPartial
+	_ // earlier SDKs have marked a partial lineage with this kind, and such a value is a miss
 )
 
 func (l *lineage) encode() (b []byte) {
@@ -101,13 +90,10 @@ func (l *lineage) encode() (b []byte) {
 	for name, loadedMs := range l.oldestMs {
 		add(recordAge, name, uint64(loadedMs))
 	}
-	if l.partial {
-		add(recordPartial, "", 0)
-	}
 	return b
 }
 
-// decodeLineage returns false for a lineage that is damaged, or has a record of a later SDK.
+// decodeLineage returns false for a lineage that is damaged, or has a record of another SDK.
 func decodeLineage(encoded []byte) (l lineage, ok bool) {
 	for len(encoded) > 0 {
 		kind, rest := encoded[0], encoded[1:]
@@ -128,8 +114,6 @@ func decodeLineage(encoded []byte) (l lineage, ok bool) {
 			l.keys = append(l.keys, keyVersion{text, number})
 		case recordAge:
 			l.addAge(text, int64(number))
-		case recordPartial:
-			l.partial = true
 		default:
 			return l, false
 		}
@@ -222,7 +206,8 @@ func (l *lookup) isUnchanged(r *readSet) bool {
 	for _, k := range l.lineage.keys {
 		hasWholeValue := r.find(place{key: k.key}) >= 0
 		a := r.answerAt(place{key: k.key, header: !hasWholeValue})
-		if a.word != wordHit || versionOf(a.value) != k.version {
+		isOfEarlierSDK := hasHeader(a.value) && headerVersionOf(a.value) == k.version // whose lineages ignore the ids of fills
+		if a.word != wordHit || (versionOf(a.value) != k.version && !isOfEarlierSDK) {
 			return false
 		}
 	}

@@ -192,7 +192,7 @@ func (c *Cache) judge(l *lookup, d demand, r *readSet) {
 
 	if l.isTyped() {
 		inherited, isIntact := decodeLineage(contentsOf(a.value).lineage)
-		if !isIntact || (inherited.partial && d.strict) {
+		if !isIntact {
 			return
 		}
 		l.lineage = inherited

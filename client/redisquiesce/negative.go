@@ -48,9 +48,6 @@ func (c *Cache) entryOf(stored []byte) entry {
 
 // stored returns the value for Redis and its ttl. The ttl is 0 for an entry that would not be read back as it is.
 func (c *Cache) stored(e entry) (string, time.Duration) {
-	if e.canceled {
-		return "", 0
-	}
 	if !e.found {
 		return string(c.o.negative), c.o.negativeTTL
 	}

@@ -5,7 +5,7 @@ package redisquiesce
 //  1. Look up (lookup.go). One round trip reads all keys, and a hit ends here. The misses go to a job (job.go), which takes the other
 //     steps (lease.go). Callers of one process that miss the same key share its job.
 //  2. Lease. The job asks Redis for a lease on each key. While another job has that lease, it polls. If Redis fails, or the wait gets
-//     too long, it loads without a lease and stores nothing. After a wait, it can still take the other job's result (rival.go).
+//     too long, it loads without a lease and stores nothing. After a wait, it can still take the other job's result (slowloader.go).
 //  3. Load (scope.go). The loader runs in a scope, which records its queries and its reads of other caches.
 //  4. Store. Every invalidation cancels the lease, and Redis refuses a value without one. So a value that was read before a change is
 //     never stored after it.
@@ -58,7 +58,7 @@ func (c *Cache) fetch(ctx context.Context, requests []request, entries []entry, 
 		}
 	}
 
-	r := reader{cache: c, loadBatch: loadBatch, bypass: c.bypasses(ctx)}
+	r := reader{cache: c, loadBatch: loadBatch, bypass: c.bypasses(ctx), timeIsUp: ctx.Done()}
 	err = r.read(ctx, requests, entries)
 
 	// If the caller is a loader, its value depends on what it has just read.
@@ -76,15 +76,16 @@ type reader struct {
 	cache     *Cache
 	loadBatch batchLoader // may be nil
 	bypass    bool
+	timeIsUp  <-chan struct{} // the caller's, which is later than that of a refresh
 
-	alone         bool          // it waits for nobody else's load
-	redisSilent   bool          // its further batches do not ask for leases
-	inTransaction bool          // a loader has used the caller's transaction
-	hasVerdict    bool          // a loader has returned an error that is no outage
-	lateHits      int           // keys of its last batch that others had stored meanwhile
-	redisTime     time.Duration // Redis's part of the time of this round, or 0 without a deadline
-	waitUntil     time.Time     // for the leases of others, in this round
-	refreshUntil  time.Time     // from then on it takes stale values; zero before it has met one
+	alone        bool          // it waits for nobody else's load
+	redisSilent  bool          // its further batches do not ask for leases
+	borrowed     bool          // a loader has used the caller's connection
+	hasVerdict   bool          // a loader has an error that no stale value may hide
+	lateHits     int           // keys of its last batch that others had stored meanwhile
+	redisTime    time.Duration // Redis's part of the time of this round, or 0 without a deadline
+	waitUntil    time.Time     // for the leases of others, in this round
+	refreshUntil time.Time     // from then on it takes stale values; zero before it has met one
 }
 
 // read repeats the steps until each request has an entry, or one has an error.
@@ -222,7 +223,7 @@ func (r *reader) loadInBatches(ctx context.Context, misses []*lookup) (err error
 	}
 
 	// Without this, a refresh or a batch loader that is slower than its callers would never store anything.
-	isCutShort := len(misses) > 0 && ctx.Err() != nil && !r.inTransaction
+	isCutShort := len(misses) > 0 && ctx.Err() != nil && !r.borrowed
 	if isCutShort && (misses[0].needsRefresh() || r.loadBatch != nil) {
 		r.cache.loadInBackground(ctx, misses)
 	}
@@ -265,43 +266,37 @@ func (r *reader) await(ctx context.Context, batch []*lookup) error {
 			failure = cmp.Or(failure, r.take(ctx, batch[i], t, t.job == own))
 		}
 	}
-	r.inTransaction = r.inTransaction || own.private.Err() != nil
+
+	// No stale value may hide that the caller's connection is still in use, or may be broken.
+	r.borrowed = r.borrowed || own.loan.IsBorrowed()
+	r.hasVerdict = r.hasVerdict || (failure != nil && own.loan.IsBorrowed())
 	return failure
 }
 
 // take waits for the result of a task, and serves a lookup with it if it may.
 func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) error {
-	var turnedExclusive, overtaken <-chan struct{}
-	if !isOwner {
-		turnedExclusive = t.job.exclusive.Done()
-		overtaken = t.job.overtaken.Done()
-	}
+	if isOwner {
+		t.job.awaitAsOwner(ctx, r.timeIsUp)
+	} else {
+		// Two loaders of a cycle may have joined each other's jobs. A load of its own lets one of them notice that.
+		var maybeCycle <-chan time.Time
+		if l.caller != nil {
+			maybeCycle = time.After(r.cache.o.wait)
+		}
 
-	var nearlyOutOfTime <-chan time.Time
-	if isOwner && l.mayOutliveCaller() {
-		nearlyOutOfTime = l.nearlyOutOfTime(ctx)
-	}
-
-	// Two loaders of a cycle may have joined each other's jobs. A load of its own lets one of them notice that.
-	var maybeCycle <-chan time.Time
-	if !isOwner && l.caller != nil {
-		maybeCycle = time.After(r.cache.o.wait)
-	}
-
-	select {
-	case <-t.job.done.Done():
-	case <-overtaken:
-	case <-turnedExclusive:
-		t.job.awaitOverdue(ctx)
-	case <-nearlyOutOfTime:
-		t.job.awaitEitherResult(ctx)
-	case <-maybeCycle:
-		r.alone = true
-	case <-ctx.Done():
+		select {
+		case <-t.job.done.Done():
+		case <-t.job.overtaken.Done():
+		case <-t.job.exclusive.Done():
+			t.job.awaitOverdue(ctx)
+		case <-maybeCycle:
+			r.alone = true
+		case <-ctx.Done():
+		}
 	}
 
 	joined := t.job
-	if t = t.winner(ctx, isOwner); t == nil {
+	if t = t.winner(isOwner); t == nil {
 		return joined.running.Load().explain(context.Cause(ctx))
 	}
 
@@ -319,7 +314,9 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 		r.lateHits++
 	}
 	l.served = &e
-	if e.canceled && l.needsRefresh() { // the stale value is better
+
+	// A value that may be incomplete must hide neither a better one nor a closed connection.
+	if e.canceled && (l.needsRefresh() || joined.overtaken.Err() != nil || joined.loan.IsBorrowed()) {
 		e.outage = true
 		return context.DeadlineExceeded
 	}

@@ -26,39 +26,25 @@ type extraLoads struct {
 
 func (x *extraLoads) isIdle() bool { return x.running == 0 && time.Since(x.canceledAt) > quietFor }
 
-// begin takes a slot if one is free, and reports whether it has.
-func (x *extraLoads) begin() bool {
+// take takes a slot, and reports whether it has. If none is free, it waits until the context ends.
+func (x *extraLoads) take(ctx context.Context) bool {
 	select {
 	case x.slots <- struct{}{}:
-		x.noteStart()
-		return true
 	default:
-		return false
-	}
-}
-
-// await is begin for a caller that waits for a slot until its context ends.
-func (x *extraLoads) await(ctx context.Context) bool {
-	if ctx.Err() != nil {
-		return x.begin()
+		select {
+		case x.slots <- struct{}{}:
+		case <-ctx.Done():
+			return false
+		}
 	}
 
-	select {
-	case x.slots <- struct{}{}:
-		x.noteStart()
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func (x *extraLoads) noteStart() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.isIdle() {
 		x.silentSince = time.Now()
 	}
 	x.running++
+	return true
 }
 
 // end takes the error of a load that has met an outage, and otherwise nil.

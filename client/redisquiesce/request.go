@@ -50,9 +50,9 @@ const loaderHabitFor = time.Minute
 type valueType struct {
 	basePrefix  string // of its values that have no tokens
 	id          string // differs between versions of the type, and between lists of dependencies
-	maxStale    time.Duration
 	allowsStale bool
 
+	usesPools    atomic.Bool  // a loader has been seen in the instance's pools
 	batchKeysMax atomic.Int64 // see fitBatches; 0 until a batch has inherited too many keys
 
 	swingsInSize  fallback // batches have overflowed more than once, so they do not grow

@@ -7,14 +7,8 @@ import (
 )
 
 // A job that has waited long enough for another process loads by itself, but the other load began earlier and will often end first.
-// So a second job, its rival, goes on polling with copies of the tasks. The rival never loads. If it gets all results first, the callers
-// that have joined the job take those.
-//
-// A running loader is not canceled, because it may use its owner's connection, and canceling a query closes that. Nor can the owner use
-// the connection meanwhile. So the owner waits until its loader returns or its time runs out.
-
-// reservePart is the part of its time that an owner keeps for using the rival's results.
-const reservePart = 20 // time / reservePart
+// So a second job, its rival, goes on polling with copies of the tasks. The rival never loads. slowloader.go says which callers may
+// take its results.
 
 // startRival returns a function that ends the rival and waits for it.
 func (j *job) startRival(ctx context.Context, tasks []*task) (stop func()) {
@@ -65,77 +59,13 @@ func (j *job) awaitOthers(ctx context.Context) bool {
 	return len(j.at(stepDone)) == len(j.tasks)
 }
 
-// overtake lets the callers take the results of the rival, unless the load reads in its owner's transaction.
+// overtake offers the results of the rival to the callers.
 func (j *job) overtake() {
 	j.cache.mu.Lock()
 	defer j.cache.mu.Unlock()
-	if j.private.Err() != nil {
-		return
-	}
-
 	j.unshareLocked(j.tasks)
 	j.markOvertaken()
-	if j.tasks[0].asked.mayOutliveCaller() { // an owner that leaves with a value must not find its connection closed
+	if j.tasks[0].asked.mayOutliveCaller() && j.private.Err() == nil { // the loader runs on after its callers have left
 		j.keptUntil = time.Now().Add(j.cache.o.load)
 	}
-}
-
-// nearlyOutOfTime returns a channel that signals when only the reserve of a caller is left. A loader also has the deadlines of its callers.
-func (l *lookup) nearlyOutOfTime(ctx context.Context) <-chan time.Time {
-	deadline, limited := ctx.Deadline()
-	if !limited {
-		return nil
-	}
-
-	for outer := l.caller; outer != nil; outer = outer.parent {
-		if j := outer.requests[0].job; j != nil {
-			j.cache.mu.Lock()
-			if j.callers > 0 && !j.deadline.IsZero() && j.deadline.Before(deadline) {
-				deadline = j.deadline
-			}
-			j.cache.mu.Unlock()
-		}
-	}
-	return time.After(time.Until(deadline) - deadline.Sub(l.calledAt)/reservePart)
-}
-
-// awaitEitherResult is for an owner whose time is nearly up. It returns as soon as the job or its rival can serve that owner.
-func (j *job) awaitEitherResult(ctx context.Context) {
-	select {
-	case <-j.overtaken.Done():
-		if j.private.Err() == nil {
-			return
-		}
-	case <-j.done.Done():
-	case <-ctx.Done():
-	}
-
-	select {
-	case <-j.done.Done():
-	case <-ctx.Done():
-	}
-}
-
-// winner returns the task or its rival, whichever has the result for a caller that has stopped waiting. It returns nil if neither has.
-func (t *task) winner(ctx context.Context, isOwner bool) *task {
-	// The job is looked at first, because it may end without a result as soon as it is overtaken.
-	j := t.job
-	isDone := j.done.Err() != nil
-	rivalServes := j.overtaken.Err() != nil
-
-	if rivalServes && isOwner {
-		hasOwnResult := isDone && t.next == stepDone && t.result.isVerdict() && (t.result.err == nil || ctx.Err() == nil)
-
-		// The rival's result is the one in Redis, on which an outer value can depend. But the owner expects that of a loader that it has passed in.
-		isOwnersLoader := j.loadBatch != nil || !t.asked.isTyped()
-		rivalServes = j.private.Err() == nil && (!isOwnersLoader || !hasOwnResult)
-	}
-
-	switch {
-	case rivalServes:
-		return t.rival
-	case isDone:
-		return t
-	}
-	return nil
 }

@@ -1,7 +1,6 @@
 package redisquiesce
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -128,59 +127,40 @@ func (c *Cache) openScope(ctx context.Context, requests []request) (context.Cont
 		req.bound.loads.Add(1)
 	}
 
-	ctx, s.statements = statement.Start(ctx, outer, s.observe, func() {
+	var loan *statement.Loan
+	if req.job != nil {
+		loan = &req.job.loan
+		defer req.job.running.Store(s) // when it is complete
+	}
+	ctx, s.statements = statement.Start(ctx, outer, s.observe, loan, func() {
 		if req.job != nil && !s.ended.Load() {
 			req.job.makePrivate()
 		}
 	})
-	if req.job != nil {
-		req.job.running.Store(s)
-	}
 	return context.WithValue(ctx, scopeKey{}, s), s
 }
 
 // call runs the loader within its time limit, and returns its panic as an error.
 func (s *scope) call(ctx context.Context, load batchLoader) (entries []entry, err error) {
-	ctx, cancel := context.WithTimeout(ctx, s.cache.o.load)
-	defer cancel()
-	defer s.ended.Store(true)
+	ctx, end := watch(ctx, s.cache.o.load)
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %v\n%s", errPanic, p, debug.Stack())
 		}
+
+		s.ended.Store(true)
+		if end() {
+			s.canceled.Store(true)
+		}
+		if s.canceled.Load() && err == nil {
+			s.cache.warnOfCanceled.Do(func() {
+				s.cache.o.log.Warn("a value is not cached, because its loader has returned it after its context had ended; "+
+					"return the context's error, or give the loader and its callers more time", "key", s.requests[0].key)
+			})
+		}
 	}()
-
-	watched := &watchedContext{Context: ctx}
-	entries, err = load(watched, s.requests)
-
-	// A socket with the same deadline may time out before the context does.
-	deadline, _ := ctx.Deadline()
-	if hasEnded := ctx.Err() != nil || !time.Now().Before(deadline); hasEnded && watched.isHeeded.Load() {
-		s.canceled.Store(true)
-	}
-	if s.canceled.Load() && err == nil {
-		s.cache.warnOfCanceled.Do(func() {
-			s.cache.o.log.Warn("a value is not cached, because its loader has returned it after its context had ended; "+
-				"return the context's error, or give the loader and its callers more time", "key", s.requests[0].key)
-		})
-	}
-	return entries, err
+	return load(ctx, s.requests)
 }
-
-// watchedContext records whether a loader looks at the end of its context. A cancellation cannot change the result of one that does not.
-type watchedContext struct {
-	context.Context
-	isHeeded atomic.Bool
-}
-
-func (w *watchedContext) heed() context.Context {
-	w.isHeeded.Store(true)
-	return w.Context
-}
-
-func (w *watchedContext) Deadline() (time.Time, bool) { return w.heed().Deadline() }
-func (w *watchedContext) Done() <-chan struct{}       { return w.heed().Done() }
-func (w *watchedContext) Err() error                  { return w.heed().Err() }
 
 // isOutage reports whether a loader has failed because its source is unavailable. Any other error is its verdict on the row, such as
 // "account suspended", which a stale value must not hide.
@@ -223,19 +203,16 @@ func (s *scope) finish(req *request, e *entry) {
 	defer s.mu.Unlock()
 	t := req.typed
 	s.warn(t, e)
+	if s.statements.HasQueried() {
+		t.usesPools.Store(true)
+	}
 
 	if req.job != nil && req.job.loadBatch != nil {
 		t.fitBatches(len(s.requests), &s.lineage)
 	}
 
-	switch {
-	case s.lineage.partial && len(s.requests) > 1:
+	if s.lineage.partial || s.unverifiable {
 		e.ttl = 0
-	case s.unverifiable, s.lineage.partial && (req.bound.isStrict() || s.lineage.hasStrict()):
-		e.ttl = 0
-	case s.lineage.partial:
-		left := cmp.Or(t.maxStale, maxStaleDefault) - time.Since(e.validAt)
-		e.ttl = min(e.ttl, max(0, left.Truncate(time.Millisecond)))
 	}
 	if req.slot != req.key {
 		e.ttl = min(e.ttl, sideFor)
@@ -262,7 +239,7 @@ func (s *scope) warn(t *valueType, e *entry) {
 		t.warn("a value is not cached, because its loader "+s.obstacle, "")
 	}
 	if s.lineage.partial && len(s.requests) == 1 {
-		t.warn("a loader reads too many cached keys, so its values are cached for at most MaxStale. "+
+		t.warn("a value is not cached, because its loader reads too many cached keys. "+
 			"Pass redisquiesce.Bypass(ctx) to those reads, and cover their tables with DependsOn", "", "limit", lineageKeysMax)
 	}
 
@@ -348,8 +325,10 @@ func (s *scope) inherit(c *Cache, req *request, e entry, err error) {
 	}
 	if req.isTyped() {
 		inner, _ := decodeLineage(contentsOf(e.value).lineage) // a damaged lineage would have been a miss
-		s.lineage.merge(inner)
-		s.unverifiable = s.unverifiable || inner.partial // the short lives of the two values would add up
+		s.lineage.addKeys(inner.keys...)
+		for name, loadedMs := range inner.oldestMs {
+			s.lineage.addAge(name, loadedMs)
+		}
 	}
 }
 

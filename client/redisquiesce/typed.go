@@ -118,8 +118,7 @@ func (t *Typed[K, V]) prepare(options []TypedOption) (err error) {
 	var fingerprint uint64
 	t.codec, fingerprint, err = codecOf[V](t.o)
 	id := sha256.Sum256(fmt.Appendf(nil, "%d %q", fingerprint, t.o.dependsOn))
-	t.valueType = valueType{basePrefix: prefixOf(fingerprint), id: string(id[:typeIDBytes]), maxStale: t.o.maxStale,
-		allowsStale: t.o.allowStale > 0, warn: t.warnOnce}
+	t.valueType = valueType{basePrefix: prefixOf(fingerprint), id: string(id[:typeIDBytes]), allowsStale: t.o.allowStale > 0, warn: t.warnOnce}
 	return err
 }
 

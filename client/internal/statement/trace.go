@@ -19,6 +19,7 @@ type Trace struct {
 	observe Observer // may be nil
 	began   time.Time
 
+	loan     *Loan // may be nil
 	onBorrow func()
 
 	connections               atomic.Int32
@@ -27,10 +28,10 @@ type Trace struct {
 
 type traceKey struct{}
 
-// Start returns the context for a loader, and its trace. parent and observe may be nil. onBorrow is called before the loader's first
-// query in an older transaction, and must not block.
-func Start(ctx context.Context, parent *Trace, observe Observer, onBorrow func()) (context.Context, *Trace) {
-	t := &Trace{parent: parent, observe: observe, onBorrow: onBorrow, began: time.Now()}
+// Start returns the context for a loader, and its trace. parent, observe and loan may be nil. onBorrow is called before the loader's
+// first query in an older transaction, and must not block.
+func Start(ctx context.Context, parent *Trace, observe Observer, loan *Loan, onBorrow func()) (context.Context, *Trace) {
+	t := &Trace{parent: parent, observe: observe, loan: loan, onBorrow: onBorrow, began: time.Now()}
 	if r, isRequest := ctx.Value(RequestKey{}).(interface{ request() *Request }); isRequest {
 		t.request = r.request()
 		t.request.loader.Store(t)
@@ -42,6 +43,19 @@ func Start(ctx context.Context, parent *Trace, observe Observer, onBorrow func()
 func TraceOf(ctx context.Context) *Trace {
 	t, _ := ctx.Value(traceKey{}).(*Trace)
 	return t
+}
+
+var errCallerLeft = errors.New("a cache's loader may not use its caller's connection, because that caller has returned")
+
+// Admit is called before each statement, with the time at which its connection was taken from the pool. t may be nil.
+func (t *Trace) Admit(takenAt time.Time) error {
+	for outer := t; outer != nil; outer = outer.parent {
+		if outer.loan != nil && !takenAt.After(outer.began) && !outer.loan.Borrow() {
+			t.noteTransaction(takenAt) // the loader may overlook the error, so nobody else may have its result
+			return errCallerLeft
+		}
+	}
+	return nil
 }
 
 // AddConnections counts the connections that the loader has got or returned. t may be nil.

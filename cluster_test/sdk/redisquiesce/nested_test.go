@@ -2,6 +2,7 @@ package redisquiesce_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/http"
@@ -148,34 +149,56 @@ func TestNested_ReaderAfterAnInnerInvalidationDoesNotTakeTheRunningLoad(t *testi
 	wantCounter(t, posts, 1, "for the later reader")
 }
 
-func TestNested_ValueWithTooManyKeysLivesNoLongerThanMaxStale(t *testing.T) {
+func TestNested_ValueWithTooManyKeysIsNotStored(t *testing.T) {
 	t.Parallel()
 	b := newBounded(t).publish("user:{id}", "sum:{id}")
 	users := newCounters(t, b.cache, "user:{id}", b.load, redisquiesce.MaxStale(time.Hour))
 	sums := newCounters(t, b.cache, "sum:{id}", func(ctx context.Context, n int) (int64, error) {
-		ids := make([]int, n)
-		for i := range ids {
-			ids[i] = i
-		}
-		_, err := users.GetMany(ctx, ids, nil)
+		_, err := users.GetMany(ctx, idsBelow(n), nil)
 		return 0, err
 	}, redisquiesce.MaxStale(time.Minute))
 
-	for n, wantShort := range map[int]bool{256: false, 257: true} {
+	for n, want := range map[int]int64{256: 1, 257: 0} {
 		_, err := sums.Get(t.Context(), n)
 		must(t, err)
-		if ttl := b.server.Client.PTTL(t.Context(), fmt.Sprint("sum:", n)).Val(); ttl <= 0 || ttl <= time.Minute != wantShort {
-			t.Errorf("a value from %d keys lives for %s; want at most a minute: %t", n, ttl, wantShort)
+		if got := b.server.Do("EXISTS", fmt.Sprint("sum:", n)); got != want {
+			t.Errorf("%d values from %d keys are stored, want %d", got, n, want)
 		}
 	}
 	b.awaitLog("reads too many cached keys")
 
-	_, errOuter := newCounters(t, b.cache, "outer:{id}", sums.Get).Get(t.Context(), 257)
-	users = newCounters(t, b.cache, "user:{id}", b.load, redisquiesce.Strict())
-	_, errStrict := sums.Get(t.Context(), 258)
-	must(t, errors.Join(errOuter, errStrict))
-	if n := b.server.Do("EXISTS", "outer:257", "sum:258"); n != int64(0) {
-		t.Errorf("%d values were stored on top of such a value or from a strict cache, want none", n)
+	_, err := newCounters(t, b.cache, "outer:{id}", sums.Get).Get(t.Context(), 257)
+	must(t, err)
+	if b.server.Do("EXISTS", "outer:257") != int64(0) {
+		t.Error("a value is stored on top of one with too many keys")
+	}
+}
+
+func TestNested_TellsTwoFillsWithTheSameHeaderApart(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	p := newLargePages(t, redis.NewClient(&redis.Options{Addr: server.Addr}), new(atomic.Int64))
+	var loads atomic.Int64
+	versions := newCounters(t, p.cache, "version:{id}", func(ctx context.Context, id int) (int64, error) {
+		loads.Add(1)
+		page, err := p.pages.Get(ctx, id)
+		return page.Version, err
+	})
+
+	for version := range int64(2) {
+		p.version.Store(version)
+		server.Do("DEL", "page:1")
+		p.wantCurrent(version, "at its load")
+
+		// Both loads begin in the same millisecond, and draw the same random bits. The byte of the type differs from that of the fill.
+		typeTag := ^server.Client.GetRange(t.Context(), "page:1", headerBytes+1, headerBytes+1).Val()[0]
+		server.Do("SETRANGE", "page:1", headerBytes-8, binary.BigEndian.AppendUint64(nil, 1<<24|uint64(typeTag)<<14))
+
+		wantCounter(t, versions, version, "after a fill with the same header")
+		wantCounter(t, versions, version, "at the next read")
+	}
+	if n := loads.Load(); n != 2 {
+		t.Errorf("the outer value was loaded %d times, want once for each fill", n)
 	}
 }
 

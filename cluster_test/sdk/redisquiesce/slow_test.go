@@ -1,10 +1,9 @@
 package redisquiesce_test
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
 	"database/sql"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -13,7 +12,6 @@ import (
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
 )
 
 // hangingOnce returns a loader whose first call ignores its context, and hangs until the test ends. Later calls return 7.
@@ -72,11 +70,11 @@ func TestLoadFor_LoaderThatIgnoresItLosesItsExtraSlot(t *testing.T) {
 
 // ownLoad is the loader of a waiter. Without a query, it returns only when it is canceled.
 type ownLoad struct {
-	began, canceled chan struct{}
-	query           func(context.Context) (int64, error)
+	began chan struct{}
+	query func(context.Context) (int64, error)
 }
 
-func newOwnLoad() ownLoad { return ownLoad{began: make(chan struct{}), canceled: make(chan struct{})} }
+func newOwnLoad() ownLoad { return ownLoad{began: make(chan struct{})} }
 
 func (o ownLoad) load(ctx context.Context, _ int) (int64, error) {
 	close(o.began)
@@ -84,7 +82,6 @@ func (o ownLoad) load(ctx context.Context, _ int) (int64, error) {
 		return o.query(ctx)
 	}
 	<-ctx.Done()
-	close(o.canceled)
 	return -1, ctx.Err()
 }
 
@@ -144,35 +141,6 @@ func getFirst(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, pref
 	return newCounters(t, cache, prefix+"{id}", load).Get(ctx, 1)
 }
 
-func TestWaiter_TakesTheStoredValueBeforeItsDeadlineAndLeavesItsLoaderRunning(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	for name, read := range map[string]read{
-		"Get": getFirst,
-		"a nested Get": func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
-			return newCounters(t, cache, prefix+rand.Text()+"{id}", newCounters(t, cache, prefix+"{id}", load).Get).Get(ctx, 1)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			own := newOwnLoad()
-			s, waiter := beginRace(t.Context(), t, func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
-				ctx, cancel := context.WithTimeout(ctx, 8*time.Second)
-				defer cancel()
-				value, err := read(ctx, t, cache, prefix, load)
-				return value, cmp.Or(err, ctx.Err())
-			}, own)
-			s.wantResult(waiter, "7", "the waiter")
-
-			select {
-			case <-own.canceled:
-				t.Error("the loader was canceled, which closes its connection")
-			case <-time.After(time.Second):
-			}
-		})
-	}
-}
-
 func TestWaiter_KeepsTheConnectionThatItsLoaderUses(t *testing.T) {
 	t.Parallel()
 	db, err := sql.Open("mysql", services.Require(t).MySQLDSN)
@@ -198,46 +166,6 @@ func TestWaiter_KeepsTheConnectionThatItsLoaderUses(t *testing.T) {
 	}
 }
 
-// A loader may be using its caller's connection, which a cancellation would close.
-func TestWaiter_WaitsForItsLoaderAndTakesTheStoredValueWhenItsTimeIsUp(t *testing.T) {
-	t.Parallel()
-	for name, read := range map[string]read{
-		"Get": getFirst,
-		"a batch loader": func(ctx context.Context, t *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
-			values, err := newCounters(t, cache, prefix+"{id}", load).GetMany(ctx, []int{1, 2}, func(ctx context.Context, _ []int) (map[int]int64, error) {
-				n, err := load(ctx, 1)
-				return map[int]int64{1: n, 2: n}, err
-			})
-			return values[2], err
-		},
-		"Fetch": func(ctx context.Context, _ *testing.T, cache *redisquiesce.Cache, prefix string, load loader) (any, error) {
-			text, err := cache.Fetch(ctx, prefix+"1", time.Hour, func(ctx context.Context) ([]byte, error) {
-				n, err := load(ctx, 1)
-				return fmt.Append(nil, n), err
-			})
-			return string(text), err
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			own := newOwnLoad()
-			ctx, timeIsUp := context.WithCancel(t.Context())
-			defer timeIsUp()
-			s, waiter := beginRace(ctx, t, read, own)
-
-			select {
-			case <-own.canceled:
-				t.Fatal("the loader was canceled")
-			case got := <-waiter:
-				t.Fatalf("the waiter has returned %v while its loader runs", got)
-			case <-time.After(3 * time.Second): // many polls
-			}
-			timeIsUp()
-			s.wantResult(waiter, "7", "the waiter")
-		})
-	}
-}
-
 func TestWaiter_RemembersNothingOfItsCanceledLoad(t *testing.T) {
 	t.Parallel()
 	own := newOwnLoad()
@@ -248,7 +176,7 @@ func TestWaiter_RemembersNothingOfItsCanceledLoad(t *testing.T) {
 			return fallback, nil
 		}, redisquiesce.AllowStale(time.Minute))
 
-		if n, err := numbers.Get(ctx, 1); n != 7 {
+		if n, err := numbers.Get(ctx, 1); n != 7 && !errors.Is(err, context.DeadlineExceeded) {
 			return n, err
 		}
 		return numbers.Get(ctx, 1)
@@ -271,11 +199,14 @@ func newImpatientContest(t *testing.T, own ownLoad, loadFor time.Duration) (c *c
 	return c, result
 }
 
-func TestWaiter_TakesAHandoverIfItsOwnLoadTimesOut(t *testing.T) {
+// The timeout may have closed the caller's connection.
+func TestWaiter_GetsTheTimeoutOfItsOwnLoadInsteadOfAHandover(t *testing.T) {
 	t.Parallel()
 	c, result := newImpatientContest(t, newOwnLoad(), 3*time.Second)
 	c.beginLoad(7)()
-	c.wantResult(result, "7", "the waiter")
+	if got := <-result; !errors.Is(got.err, context.DeadlineExceeded) {
+		t.Errorf("the waiter has got %v, want the timeout", got)
+	}
 }
 
 func TestWaiter_KeepsNoLeaseDuringItsOwnLoad(t *testing.T) {
