@@ -2,10 +2,12 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -21,12 +23,47 @@ type Election struct {
 
 // Campaign waits until this candidate is the leader, as [Session.Lock] waits for a lock. Observers see the value, such
 // as the leader's address.
+//
+// It logs and retries whatever an operator can fix, such as a refused access token. It fails only if ctx ends, the instance
+// or the session has ended, or the arguments are invalid. With NoWait, WaitAtMost or FailOnDeadlock, it fails as those say.
 func (e *Election) Campaign(ctx context.Context, value string, opts ...LockOption) (*Leadership, error) {
-	l, err := e.locking.Lock(ctx, e.name, append(opts[:len(opts):len(opts)], Value(value))...)
-	if err != nil {
-		return nil, err
+	opts = append(slices.Clip(opts), Value(value))
+	var warnings sparse
+	for {
+		l, err := e.locking.Lock(ctx, e.name, opts...)
+		if err == nil {
+			return &Leadership{l}, nil
+		}
+		if !e.mayTryAgain(ctx, err, opts) {
+			return nil, withCause(ctx, err)
+		}
+
+		if warnings.next(unheardEvery) > 0 {
+			e.locking.client.log.Warn("cannot campaign; retrying", "election", e.name, "error", err)
+		}
+		if pause(ctx, jittered(backoffMax)+pauseAfterRefusal(err)) != nil {
+			return nil, withCause(ctx, err)
+		}
 	}
-	return &Leadership{l}, nil
+}
+
+// mayTryAgain reports whether a campaign can still succeed after an error, and its caller is willing to wait.
+func (e *Election) mayTryAgain(ctx context.Context, err error, opts []LockOption) bool {
+	c := e.locking.client
+	o, _ := c.lockOptions(ctx, opts) // err has the same error
+	isCallersChoice := o.limited || errors.As(err, new(*DeadlockError))
+	isCallersMistake := errors.Is(err, ErrLockOptions) || invalidRequest(err)
+	isOver := ctx.Err() != nil || c.life.Err() != nil || errors.Is(err, ErrStopping)
+	if isCallersChoice || isCallersMistake || isOver || c.local != nil {
+		return false
+	}
+
+	// An instance registers again, but a session that has ended stays so.
+	if e.locking.regained != nil {
+		return e.locking.regained(ctx)
+	}
+	lease, err := e.locking.current()
+	return err == nil && lease.err() == nil
 }
 
 // Leader returns the present leader. See [Client.Leader].

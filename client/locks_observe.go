@@ -23,8 +23,8 @@ const eventBytes = 64 << 10
 
 // Observe iterates over the leaders of an election: first the present one, or a Leader without a session if there is
 // none, then each change. If changes follow each other quickly, only the last one is certain to be seen. Observe
-// reconnects when nodes fail, and waits while none can be reached. It ends when the loop does, or with an error: the
-// end of ctx, or a refusal.
+// reconnects when nodes fail, and waits while none can be reached. It logs and retries a refusal that an operator can
+// fix. It ends when the loop does, or with an error: the end of ctx, or an invalid name.
 //
 //	for leader, err := range c.Observe(ctx, "scheduler") {
 //		if err != nil {
@@ -39,6 +39,7 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 			return
 		}
 		o := &observer{client: c, election: election, yield: yield}
+		var warnings sparse
 		for attempt := 1; ; attempt++ {
 			err := o.stream(ctx)
 			switch {
@@ -47,9 +48,12 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 			case ctx.Err() != nil:
 				yield(Leader{}, fmt.Errorf("observe %q: %w", election, context.Cause(ctx)))
 				return
-			case !errors.As(err, new(*failure)):
+			case errors.As(err, new(*failure)):
+			case invalidRequest(err), !errors.As(err, new(*Error)):
 				yield(Leader{}, fmt.Errorf("observe %q: %w", election, err))
 				return
+			case warnings.next(unheardEvery) > 0:
+				c.log.Warn("cannot observe; retrying", "election", election, "error", err)
 			}
 			if o.heard {
 				attempt, o.heard = 1, false
@@ -71,7 +75,7 @@ type observer struct {
 	left     bool // the loop was left
 }
 
-// stream reads one connection to its end. A *failure asks for another one.
+// stream reads one connection to its end. It returns a *failure unless the request is refused, or cannot be made.
 func (o *observer) stream(parent context.Context) error {
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)

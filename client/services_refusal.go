@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -22,11 +23,17 @@ func ownMistake(err error) bool {
 		return !unanswered(err) // the request could not be encoded
 	}
 	switch refused.Code {
-	case api.CodeMalformed, api.CodeInvalid, api.CodeBodyTooLarge, api.CodeHeadersTooLarge,
-		api.CodeTokenNeeded, api.CodeTokenInvalid, api.CodeForbidden, api.CodeHostUnknown:
+	case api.CodeHeadersTooLarge, api.CodeTokenNeeded, api.CodeTokenInvalid, api.CodeForbidden, api.CodeHostUnknown:
 		return true
 	}
-	return false
+	return invalidRequest(err)
+}
+
+// invalidRequest reports whether the cluster has refused a request for its arguments, which no operator can change.
+func invalidRequest(err error) bool {
+	var refused *Error
+	return errors.As(err, &refused) &&
+		slices.Contains([]api.Code{api.CodeMalformed, api.CodeInvalid, api.CodeBodyTooLarge, api.CodeURITooLong}, refused.Code)
 }
 
 // noRoom reports whether the cluster has refused a request because one of its limits is reached.
