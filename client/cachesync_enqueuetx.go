@@ -3,7 +3,9 @@ package client
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -22,9 +24,24 @@ const (
 	outboxInsert = "INSERT INTO quiesce_outbox (mapping, pk, old_key, new_key) VALUES "
 )
 
+// ErrNoTransaction means that a call that belongs in a transaction was given a pool.
+var ErrNoTransaction = errors.New("client: the call needs the transaction that changes the rows")
+
 // Execer runs statements in a transaction. It is a sql.Tx, or a sql.Conn on which a transaction was begun.
 type Execer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+}
+
+// isPool reports whether each statement may get another connection, and is committed at once. It recognizes a sql.DB, the types that
+// embed one, and GORM's pool of prepared statements.
+func isPool(db Execer) bool {
+	switch db.(type) {
+	case driver.Tx:
+		return false
+	case interface{ Stats() sql.DBStats }, interface{ GetDBConn() (*sql.DB, error) }:
+		return true
+	}
+	return false
 }
 
 // EnqueueTx writes events into the outbox table of the transaction's own database, without contacting the cluster. The
@@ -33,7 +50,12 @@ type Execer interface {
 // never waits and is optional. source is the cluster's name for the server.
 //
 // The rows are new, so no other transaction waits for them. CacheKeys are ignored: invalidate them after the commit.
+// A pool is refused with ErrNoTransaction, because its events could be delivered before the rows have changed.
 func (c *Client) EnqueueTx(ctx context.Context, tx Execer, source string, changes ...Change) (committed func(), err error) {
+	if isPool(tx) {
+		return nil, fmt.Errorf("%w, and EnqueueTx got a %T: pass that transaction (with GORM, its Statement.ConnPool), "+
+			"or call Enqueue after the commit", ErrNoTransaction, tx)
+	}
 	if source != "" && !sourceName.MatchString(source) {
 		return nil, fmt.Errorf("%w: source %q", ErrConfig, source)
 	}

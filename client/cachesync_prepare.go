@@ -86,6 +86,9 @@ func (p *Prepared) Source() string { return p.fence.Source }
 
 // Fence executes the first statement of the transaction. After any error, such as ErrPreparedLost, roll back.
 func (p *Prepared) Fence(ctx context.Context, tx Execer) error {
+	if isPool(tx) {
+		return fmt.Errorf("%w, and Fence got a %T: pass that transaction, or call InTx", ErrNoTransaction, tx)
+	}
 	_, err := tx.ExecContext(ctx, "INSERT INTO "+p.fence.Table+" (id) VALUES (?)", p.fence.ID)
 	switch {
 	case err == nil:

@@ -96,12 +96,12 @@
 // # Keep a cache equal to MySQL
 //
 // The cluster usually follows the binary log, so code that writes needs no call. Read through redisquiesce.NewTyped, and
-// let [App.ReadYourWrites] or [App.Barrier] wait until Redis has a change. Without the binary log, report changes yourself:
+// let [App.ReadYourWrites] or [App.Barrier] wait until Redis has a change. Without the binary log, report each change in its transaction:
 //
-//	tokens, err := app.Enqueue(ctx, "orders", id) // after the commit
+//	_, err := app.EnqueueTx(ctx, tx, "main", client.Change{Mapping: "orders", PK: id})
 //
-// A crash between the commit and this call loses the event. To close that gap, [App.EnqueueTx] writes the event into a
-// table in your transaction, and [App.InTx] announces it before the transaction. [App.Sync] removes keys from the cache
+// Without an outbox table, [App.InTx] announces the event before the transaction. [App.Enqueue] reports it after the commit, so a
+// crash in between loses it. [App.Sync] removes keys from the cache
 // at once, and sends events until they are accepted, refused for good and logged, or reported as left over.
 // [Client.WaitEvent] waits until an event has reached the cache.
 //

@@ -85,6 +85,10 @@ func TestGORM_TransactionsTakeFencesAndEvents(t *testing.T) {
 		if err := names.Name("a").AdvanceIn(w.Context(), db.Statement.ConnPool, 9); !errors.Is(err, fence.ErrNoTransaction) {
 			w.Errorf("outside a transaction: %v", err)
 		}
+		_, err = app.EnqueueTx(w.Context(), db.Statement.ConnPool, "main", client.Change{Mapping: "products", PK: 1})
+		if !errors.Is(err, client.ErrNoTransaction) {
+			w.Errorf("an event outside a transaction: %v", err)
+		}
 	})
 }
 

@@ -104,8 +104,9 @@ func TestEnqueueTx_OthersNudgeByHandAndWithoutHarm(t *testing.T) {
 	w.nudged(1)
 	w.cluster.Hang()
 	began := time.Now()
+	tx = w.begin()
 	for range 50 {
-		committed, err := w.app.EnqueueTx(t.Context(), w.plain, quiescetest.Source, order(1))
+		committed, err := w.app.EnqueueTx(t.Context(), tx, quiescetest.Source, order(1))
 		must(t, err)
 		committed()
 	}
@@ -115,9 +116,35 @@ func TestEnqueueTx_OthersNudgeByHandAndWithoutHarm(t *testing.T) {
 	w.cluster.Resume()
 	harness.Until(t, "the one in flight and one for all others", func() bool { return w.cluster.Nudges() >= 2 })
 	w.cluster.FailNext(1, api.CodeInternal, "/v1/outbox/nudge")
-	committed, err = w.app.EnqueueTx(t.Context(), w.plain, quiescetest.Source, order(1))
+	committed, err = w.app.EnqueueTx(t.Context(), tx, quiescetest.Source, order(1))
 	must(t, err)
+	must(t, tx.Commit())
 	committed()
+}
+
+func TestEnqueueTx_RefusesAPoolAndTakesAConnectionWithATransaction(t *testing.T) {
+	pool.Parallel(t)
+	w := newTxWorld(t)
+	for _, db := range []client.Execer{w.db, w.db.DB, w.plain} {
+		_, err := w.app.EnqueueTx(t.Context(), db, quiescetest.Source, order(1))
+		if !errors.Is(err, client.ErrNoTransaction) || !strings.Contains(err.Error(), "call Enqueue") {
+			t.Errorf("a %T gets the error %v, want one that names Enqueue", db, err)
+		}
+	}
+
+	conn, err := w.db.Conn(t.Context())
+	must(t, err)
+	defer conn.Close()
+	_, err = conn.ExecContext(t.Context(), "BEGIN")
+	must(t, err)
+	_, err = w.app.EnqueueTx(t.Context(), conn, quiescetest.Source, order(2))
+	must(t, err)
+	_, err = conn.ExecContext(t.Context(), "COMMIT")
+	must(t, err)
+
+	if rows := w.outbox(); !slices.Equal(rows, []string{`orders ["2"] - -`}) {
+		t.Errorf("the outbox has %q, want only the event of the connection", rows)
+	}
 }
 
 func TestEnqueueTx_ManyEventsAreFewStatementsAndBounded(t *testing.T) {

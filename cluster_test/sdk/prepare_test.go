@@ -112,6 +112,9 @@ func TestInTx_WhoseFenceWasTakenRollsBack(t *testing.T) {
 	p, err := w.app.Prepare(t.Context(), []client.Change{order(1)})
 	must(t, err)
 	var fence written
+	if err := p.Fence(t.Context(), w.plain); !errors.Is(err, client.ErrNoTransaction) {
+		t.Errorf("a pool gets the error %v, want ErrNoTransaction", err)
+	}
 	must(t, p.Fence(t.Context(), &fence))
 	w.exec(w.plain, "INSERT IGNORE INTO quiesce_fence (id, probe) VALUES (?, 1)", fence.args...) // as the leader does when it checks a transaction
 	tx := w.begin()
