@@ -36,7 +36,7 @@ func (a *App) metrics() []byte {
 		return counters[name]
 	}
 	m.family("info", "gauge", "The instance, as a label of its own: the others need not repeat it.")
-	m.sample(1, "service", a.member.service, "instance", a.options.name)
+	m.sample(1, "service", a.member.service, "name", a.options.name) // Prometheus sets the label instance itself
 	m.single("registered", "gauge", "1 while the cluster knows the instance and renews its lease.", asNumber(a.member.renewed()))
 	m.single("serving", "gauge", "1 while new traffic is welcome, as the readiness probe says.", asNumber(a.serving()))
 	m.single("paused", "gauge", "1 while the instance is out of service for a while.", asNumber(a.Paused()))
@@ -93,8 +93,9 @@ func (a *App) Gauge(name, help string, read func() float64, labels ...string) {
 
 // extendMetric calls extend with a metric, which it adds if necessary.
 func (a *App) extendMetric(name, suffix, help string, labels []string, extend func(*total)) {
-	if !metricName.MatchString(name) || len(labels)%2 != 0 {
-		a.log.Error("a metric is left out: its name is not valid, or a label has no value", "metric", name)
+	if !metricName.MatchString(name) || !areValidLabels(labels) {
+		a.log.Error("a metric is left out: its name or that of a label is not valid, or a label is repeated or has no value",
+			"metric", name, "labels", labels)
 		return
 	}
 	a.mu.Lock()
@@ -127,7 +128,23 @@ func (t *total) read() (kind, value string) {
 	return "counter", fmt.Sprint(sum)
 }
 
-var metricName = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
+var (
+	metricName = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
+	labelName  = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
+)
+
+// areValidLabels reports whether Prometheus accepts some pairs of a name and a value. One bad label makes it refuse the whole page.
+func areValidLabels(labels []string) bool {
+	seen := map[string]bool{}
+	for pair := range slices.Chunk(labels, 2) {
+		name := pair[0]
+		if len(pair) < 2 || seen[name] || !labelName.MatchString(name) || strings.HasPrefix(name, "__") {
+			return false
+		}
+		seen[name] = true
+	}
+	return true
+}
 
 func (a *App) addTotals(m *metrics) {
 	a.mu.Lock()
@@ -181,10 +198,13 @@ type metrics struct {
 // family begins a metric. The samples that follow belong to it.
 func (m *metrics) family(name, kind, help string) {
 	m.name = "quiesce_app_" + name
-	fmt.Fprintf(&m.text, "# HELP %s %s\n# TYPE %s %s\n", m.name, help, m.name, kind)
+	fmt.Fprintf(&m.text, "# HELP %s %s\n# TYPE %s %s\n", m.name, helpEscapes.Replace(strings.ToValidUTF8(help, "?")), m.name, kind)
 }
 
-var labelEscapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
+var (
+	helpEscapes  = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
+	labelEscapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
+)
 
 // sample writes a value with its labels, which are pairs of name and value.
 func (m *metrics) sample(value uint64, labels ...string) { m.sampleText(fmt.Sprint(value), labels) }

@@ -49,7 +49,7 @@ func TestMetrics_SayWhatTheInstanceDoes(t *testing.T) {
 				}
 			}
 		}
-		says(`quiesce_app_info{service="orders",instance="one \"\\ü"} 1`, `quiesce_app_serving 1`, `quiesce_app_registered 1`, `quiesce_app_paused 0`, `quiesce_app_read_only 1`,
+		says(`quiesce_app_info{service="orders",name="one \"\\ü"} 1`, `quiesce_app_serving 1`, `quiesce_app_registered 1`, `quiesce_app_paused 0`, `quiesce_app_read_only 1`,
 			`quiesce_app_requests_in_flight 1`, `quiesce_app_requests_refused_total{reason="read_only"} 1`, `quiesce_app_locks_held 1`,
 			`quiesce_app_counter{name="dirty\"\\keys"} 7`, `quiesce_app_phase{phase="reject"} 0`, `quiesce_app_drains_total 0`)
 		must(t, lock.Unlock(t.Context()))
@@ -62,6 +62,25 @@ func TestMetrics_SayWhatTheInstanceDoes(t *testing.T) {
 		says(`quiesce_app_serving 0`, `quiesce_app_phase{phase="reject"} 1`, `quiesce_app_drains_total 1`, `quiesce_app_requests_refused_total{reason="draining"} 1`)
 		leave()
 		exitCode(t, code)
+	})
+}
+
+func TestMetrics_OneBadMetricSpoilsNoOther(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		app := join(t, start(t))
+		one := func() uint64 { return 1 }
+		app.Total("files", "Files below C:\\data.\nOne for each order.", one)
+		app.Total("kinds", "Orders.", one, "order-kind", "a")
+		app.Total("twice", "Orders.", one, "kind", "a", "kind", "b")
+		app.Total("reserved", "Orders.", one, "__name__", "a")
+		app.Total("orders", "Orders.", one, "order_kind", "a")
+
+		text := scrape(t, app)
+		for name, want := range map[string]bool{"files": true, "orders": true, "kinds": false, "twice": false, "reserved": false} {
+			if got := strings.Contains(text, "\nquiesce_app_"+name+"_total"); got != want {
+				t.Errorf("the page has the metric %s: %t, want %t", name, got, want)
+			}
+		}
 	})
 }
 
