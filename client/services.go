@@ -223,6 +223,7 @@ func (a *App) Close() {
 		a.member.end()
 		a.gate.cancel(ErrClosed)
 		at := a.present.Load()
+		at.stopping.end(ErrClosed)
 		at.work.end(ErrClosed)
 		if !at.background.over() { // otherwise a drain has waited for it
 			at.background.end(ErrClosed)

@@ -5,6 +5,7 @@ import "context"
 // lifecycle holds the contexts and channels that end when the instance stops. If a drain is undone, those that have ended
 // are replaced, and the others stay. A context from before stays ended.
 type lifecycle struct {
+	stopping   *ending       // ends when there is a reason to stop, before the drain is granted: App.Stopping
 	draining   chan struct{} // closed when phase lameduck begins
 	streams    *ending       // ends when phase lameduck begins: App.Stream
 	work       *ending       // ends when phase reject begins: App.Context, and streams that began after phase lameduck
@@ -13,11 +14,13 @@ type lifecycle struct {
 }
 
 func newLifecycle() *lifecycle {
-	return &lifecycle{draining: make(chan struct{}), streams: newEnding(), work: newEnding(), background: newEnding(), undone: make(chan struct{})}
+	return &lifecycle{stopping: newEnding(), draining: make(chan struct{}), streams: newEnding(),
+		work: newEnding(), background: newEnding(), undone: make(chan struct{})}
 }
 
 func (l *lifecycle) renewed() *lifecycle {
-	next := &lifecycle{draining: l.draining, streams: l.streams.renewed(), work: l.work.renewed(), background: l.background.renewed(), undone: make(chan struct{})}
+	next := &lifecycle{stopping: l.stopping.renewed(), draining: l.draining, streams: l.streams.renewed(),
+		work: l.work.renewed(), background: l.background.renewed(), undone: make(chan struct{})}
 	if l.begun() {
 		next.draining = make(chan struct{})
 	}
@@ -32,6 +35,11 @@ func (l *lifecycle) begun() bool {
 		return false
 	}
 }
+
+// Stopping returns a context that ends as soon as the instance has a reason to stop, such as SIGTERM, even if it still waits for
+// permission and serves meanwhile. Use it to leave long work to other instances. If the drain is undone, the context stays ended, and
+// Stopping returns a new one.
+func (a *App) Stopping() context.Context { return a.present.Load().stopping.ctx }
 
 // Draining returns a channel that is closed when a drain begins: the instance is no longer ready, but serves for a
 // while. If the drain is undone, the channel stays closed, and Draining returns a new one.

@@ -164,6 +164,7 @@ func (a *App) awaitStop() *StopError {
 // drainOn drains in another goroutine, so that signals are handled meanwhile. over is false if the drain was undone.
 func (a *App) drainOn(why *StopError, s *servers) (code int, over bool, signalled *StopError) {
 	began := time.Now()
+	a.present.Load().stopping.end(why)
 	a.log.Info("stopping", "reason", why.Reason)
 	ctx, force := context.WithCancelCause(context.Background())
 	defer force(context.Canceled)

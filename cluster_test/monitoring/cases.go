@@ -34,6 +34,9 @@ func (w *world) metricsAreListed(t harness.T) {
 func (w *world) queriesHaveData(t harness.T) {
 	grafana := strings.NewReplacer("$cluster", "production", "$__rate_interval", "1m")
 	for _, query := range append(dashboardQueries(t), metricName.FindAllString(checks.Source(t, rules), -1)...) {
+		if strings.HasPrefix(query, "quiesce_app_") { // only nodes are scraped here
+			continue
+		}
 		harness.Eventually(t, patience, "data", func() error {
 			w.exec(t, "UPDATE items SET n = n + 1") // quantiles need commits
 			w.Must(t, "quiesce lock run job -- true")

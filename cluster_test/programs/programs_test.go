@@ -23,6 +23,7 @@ func TestPrograms_OfThePresentSourcesBuild(t *testing.T) {
 	for _, folder := range []string{
 		"cmd/node", "cmd/quiesce", "cmd/quiesce-node", "examples/orders", "examples/frameworks/nethttp", "cluster_test/rolling/app",
 		"cluster_test/stopping/shop", "cluster_test/stopping/worker", "cluster_test/libraries/shop", staff,
+		"examples/frameworks/cron", "examples/frameworks/outbox",
 	} {
 		harness.Build(t, "", folder)
 	}

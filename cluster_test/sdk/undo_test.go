@@ -173,7 +173,11 @@ func TestUndo_InTheQueueDisturbsNothing(t *testing.T) {
 		if got := probe(app.Readiness()); got != http.StatusOK {
 			t.Errorf("in the queue readiness is %d", got)
 		}
+		if app.Stopping().Err() == nil {
+			t.Error("in the queue, Stopping has not ended")
+		}
 		must(t, cluster.Undo(id))
+		harness.Until(t, "a new context from Stopping", func() bool { return app.Stopping().Err() == nil })
 		for range 2 {
 			if err := <-asked; !errors.Is(err, client.ErrUndone) {
 				t.Errorf("Drain returns %v", err)

@@ -78,3 +78,12 @@ groups:
         annotations:
           summary: "Cache {{ $labels.mapping }} differs from its table, or nothing shows that it is right."
           runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiescecachemaybewrong
+      - alert: QuiesceJobIsOverdue # For daily jobs. An instance forgets its successes when it restarts, and a new job has had none.
+        expr: |
+          time() - max by (cluster, job, name) (max_over_time(quiesce_app_job_last_success_timestamp_seconds[26h])) > 26 * 3600
+            and max by (cluster, job, name) (max_over_time(quiesce_app_job_last_success_timestamp_seconds[1h] offset 26h))
+            and max by (cluster, job, name) (quiesce_app_job_last_success_timestamp_seconds)
+        labels: {severity: warning}
+        annotations:
+          summary: "The job {{ $labels.name }} has not succeeded for more than 26 hours."
+          runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiescejobisoverdue

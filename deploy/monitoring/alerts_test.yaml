@@ -172,3 +172,32 @@ tests:
             exp_annotations:
               summary: "Cache orders differs from its table, or nothing shows that it is right."
               runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiescecachemaybewrong
+  - name: a job succeeds on two instances in turn, which restart afterwards, and then misses a run
+    interval: 1h
+    input_series:
+      - {series: 'quiesce_app_job_last_success_timestamp_seconds{job="shop",instance="a",name="report"}', values: '0 0 7200 7200 0x56'}
+      - {series: 'quiesce_app_job_last_success_timestamp_seconds{job="shop",instance="b",name="report"}', values: '0x25 93600 0x33'}
+    alert_rule_test:
+      - {eval_time: 27h, alertname: QuiesceJobIsOverdue}
+      - {eval_time: 51h, alertname: QuiesceJobIsOverdue}
+      - eval_time: 53h
+        alertname: QuiesceJobIsOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, name: report}
+            exp_annotations:
+              summary: "The job report has not succeeded for more than 26 hours."
+              runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiescejobisoverdue
+  - name: a new job never succeeds, and is removed
+    interval: 1h
+    input_series:
+      - {series: 'quiesce_app_job_last_success_timestamp_seconds{job="shop",instance="a",name="report"}', values: '_x10 0x30'}
+    alert_rule_test:
+      - {eval_time: 35h, alertname: QuiesceJobIsOverdue}
+      - eval_time: 37h
+        alertname: QuiesceJobIsOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, name: report}
+            exp_annotations:
+              summary: "The job report has not succeeded for more than 26 hours."
+              runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiescejobisoverdue
+      - {eval_time: 42h, alertname: QuiesceJobIsOverdue}

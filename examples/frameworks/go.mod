@@ -16,6 +16,7 @@ require (
 	github.com/labstack/echo/v4 v4.15.4
 	github.com/quiescehq/quiesce/client v0.0.0
 	github.com/quiescehq/quiesce/client/grpcquiesce v0.0.0
+	github.com/robfig/cron/v3 v3.0.1
 	github.com/zeromicro/go-zero v1.8.1
 	go.uber.org/fx v1.24.0
 	google.golang.org/grpc v1.81.1
