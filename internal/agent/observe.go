@@ -43,7 +43,7 @@ func (s *Server) observe(c *connection, election string) error {
 	}
 }
 
-// signalChanges ends early if the cluster refuses the stream. The regular reads go on, and report a refusal of their own.
+// signalChanges says nothing while the cluster refuses the stream. The regular reads go on, and report a refusal of their own.
 func (s *Server) signalChanges(ctx context.Context, election string, changed chan<- struct{}) {
 	for range s.config.Client.Observe(ctx, election) {
 		select {
