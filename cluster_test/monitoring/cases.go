@@ -3,6 +3,7 @@ package monitoring
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"regexp"
 	"strings"
 	"time"
@@ -72,8 +73,17 @@ func (w *world) rulesAreSilent(t harness.T) {
 
 func (w *world) webhookArrives(t harness.T) {
 	w.Must(t, "quiesce outbox pause --mapping items --reason test")
+	paused := time.Now()
 	w.exec(t, "UPDATE items SET n = n + 1")
 	w.awaitAlert(t, "QuiesceLag", "mapping", "items")
+
+	// A change of an earlier check may have been caught by the pause, so the start can lie a little before it.
+	var alerts []struct{ StartsAt time.Time }
+	err := get(t.Context(), w.alertmanager, "/api/v2/alerts?filter="+url.QueryEscape(`alertname="QuiesceLag"`), &alerts)
+	if err != nil || len(alerts) != 1 || alerts[0].StartsAt.Before(paused.Add(-time.Minute)) || time.Since(alerts[0].StartsAt) < time.Second {
+		t.Errorf("got %v, %v; want one alert that began with the change at %v, at least the hook's lag ago", alerts, err, paused)
+	}
+
 	w.Must(t, "quiesce outbox resume --mapping items")
 	w.awaitAlert(t, "QuiesceLag", "mapping", "")
 }

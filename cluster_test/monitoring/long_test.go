@@ -24,6 +24,6 @@ func TestLong_ShippedAlertsAndQueriesWork(t *testing.T) {
 	})
 	r.Check("each query of the dashboard and each metric of the alerts has data", w.queriesHaveData)
 	r.Check("all rules are evaluated, and silent on a healthy cluster", w.rulesAreSilent)
-	r.Check("a node's webhook begins and ends an alert in Alertmanager", w.webhookArrives)
+	r.Check("a node's webhook begins an alert in Alertmanager at its true start, and ends it", w.webhookArrives)
 	r.Check("the alert for a dead node arrives in Alertmanager", w.deadNodeIsReported)
 }

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -28,6 +29,10 @@ type Notice struct {
 	Text           string         `json:"text,omitempty"` // the same as a sentence
 
 	Incident *api.Incident `json:"incident,omitempty"` // the failure of a server that holds the cache up
+
+	began  time.Time // of the condition, as far as this leader knows
+	group  string    // for Slack: identifies the cause, see byCause
+	others []string  // for Slack: the further caches that have the same condition for the same cause
 }
 
 // State is the state of a condition.
@@ -126,5 +131,6 @@ func since(now, then uint64) uint64 { return now - min(then, now) }
 // grew reports whether a condition is worse than in its last notice.
 func grew(told, now Notice) bool {
 	changed := now.Reconciliation != told.Reconciliation || now.Reason != told.Reason
-	return changed || now.Count > told.Count || now.Kind == Lag && now.LagMs > 2*told.LagMs
+	spread := !told.covers(now.Mapping) || slices.ContainsFunc(now.others, func(name string) bool { return !told.covers(name) })
+	return changed || spread || now.Count > told.Count || (now.Kind == Lag && now.LagMs > 2*told.LagMs)
 }

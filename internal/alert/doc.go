@@ -17,6 +17,8 @@
 //     unchanged, because it ends alerts that are not renewed. (TestFormat_OnlyAlertmanagerHearsAnUnchangedConditionAgain)
 //   - A condition does not end while its cause may be left. (TestTask_DeadLetterThatIsTriedAgainIsNotResolved,
 //     TestTask_DivergenceOutlastsAComparisonOfOtherRows)
+//   - Slack gets one message for each kind and cause, and at most one a second. (TestSlack_OneOutageIsOneMessageOfEachKind)
+//     No hook gets a request before its Retry-After has passed. (TestSlack_LimitsAreObeyed)
 //   - A hook that hangs delays neither other hooks nor deliveries. (TestTask_HookThatHangsHoldsUpNobodyElse)
 //   - Notices name mappings and classes of failure, never values or keys of rows.
 //
@@ -41,5 +43,5 @@
 //
 // # Not here
 //
-// Grouping, silencing and routing, which the receiver of the webhooks does. Metrics have the same conditions (httpapi).
+// Silencing and routing, which the receiver of the webhooks does. Metrics have the same conditions (httpapi).
 package alert

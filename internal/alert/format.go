@@ -2,7 +2,6 @@ package alert
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -33,19 +32,17 @@ func (h Hook) body(n Notice, valid time.Duration) any {
 	case FormatAlertmanager:
 		return []postableAlert{alertOf(n, valid)}
 	case FormatSlack:
-		return map[string]string{"text": slackEscapes.Replace(fmt.Sprintf("Quiesce %s: %s", n.Cluster, n.Text))}
+		return slackMessageOf(n)
 	}
 	return n
 }
-
-// slackEscapes has the characters with which Slack begins links and mentions.
-var slackEscapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // postableAlert is an alert of Alertmanager's API. Its labels identify it, so they have nothing that changes while the
 // condition holds, such as a count or the leader.
 type postableAlert struct {
 	Labels      map[string]string `json:"labels"`
 	Annotations map[string]string `json:"annotations"`
+	StartsAt    time.Time         `json:"startsAt"`
 	EndsAt      time.Time         `json:"endsAt"`
 }
 
@@ -56,6 +53,7 @@ func alertOf(n Notice, valid time.Duration) postableAlert {
 	a := postableAlert{
 		Labels:      map[string]string{"alertname": alertNames[n.Kind], "severity": "warning", "cluster_id": n.Cluster, "mapping": n.Mapping},
 		Annotations: map[string]string{"summary": n.Text},
+		StartsAt:    n.began.UTC(),
 		EndsAt:      n.At,
 	}
 	if n.State == Firing {

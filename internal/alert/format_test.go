@@ -1,10 +1,12 @@
 package alert
 
 import (
+	"cmp"
 	"encoding/json"
 	"io"
 	"log"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -17,6 +19,7 @@ import (
 func TestFormat_EachReceiverGetsItsForm(t *testing.T) {
 	t.Parallel()
 	firing := Notice{Kind: Need, State: Firing, Mapping: "orders", Cluster: "c-1", Node: "n1", At: time.Unix(0, 0).UTC(), Cause: "<!all>"}
+	firing.began = firing.At.Add(-time.Minute)
 	over := firing
 	over.State = Resolved
 	const labels = `"labels":{"alertname":"QuiesceNeedsReconciliation","cluster_id":"c-1","mapping":"orders","severity":"warning"}`
@@ -27,9 +30,9 @@ func TestFormat_EachReceiverGetsItsForm(t *testing.T) {
 	}{
 		{"", firing, `{"kind":"needs_reconciliation","state":"firing","mapping":"orders","cluster":"c-1","node":"n1","at":"1970-01-01T00:00:00Z","cause":"<!all>",` +
 			`"text":"Cache orders may have missed changes (<!all>). See: quiesce cache status"}`},
-		{FormatSlack, firing, `{"text":"Quiesce c-1: Cache orders may have missed changes (&lt;!all&gt;). See: quiesce cache status"}`},
-		{FormatAlertmanager, firing, `[{` + labels + `,"annotations":{"summary":"Cache orders may have missed changes (<!all>). See: quiesce cache status"},"endsAt":"1970-01-01T00:05:00Z"}]`},
-		{FormatAlertmanager, over, `[{` + labels + `,"annotations":{"summary":"Resolved: cache orders may have missed changes (<!all>)."},"endsAt":"1970-01-01T00:00:00Z"}]`},
+		{FormatSlack, firing, `{"mrkdwn":false,"text":"Quiesce c-1: Cache orders may have missed changes (&lt;!all&gt;). See: quiesce cache status"}`},
+		{FormatAlertmanager, firing, `[{` + labels + `,"annotations":{"summary":"Cache orders may have missed changes (<!all>). See: quiesce cache status"},"startsAt":"1969-12-31T23:59:00Z","endsAt":"1970-01-01T00:05:00Z"}]`},
+		{FormatAlertmanager, over, `[{` + labels + `,"annotations":{"summary":"Resolved: cache orders may have missed changes (<!all>)."},"startsAt":"1969-12-31T23:59:00Z","endsAt":"1970-01-01T00:00:00Z"}]`},
 	} {
 		var got strings.Builder
 		encoder := json.NewEncoder(&got)
@@ -56,8 +59,8 @@ func TestFormat_OnlyAlertmanagerHearsAnUnchangedConditionAgain(t *testing.T) {
 		teller := newTeller(&Task{cfg: Default()}, Hook{Format: format})
 		m.View(func(s *fsm.State) {
 			now := conditions(s, s.Now(), time.Minute)
-			for subject, n := range now {
-				teller.told[subject] = telling{Notice: n, at: time.Now().Add(-61 * time.Second)}
+			for _, n := range teller.news(maps.Clone(now)) {
+				teller.told[subject{n.Kind, cmp.Or(n.group, n.Mapping)}] = telling{Notice: n, at: time.Now().Add(-61 * time.Second)}
 			}
 			if got := teller.news(now); len(got) != want {
 				t.Errorf("%s: got %+v, want %d notifications", format, got, want)

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -56,6 +57,7 @@ func (t *Task) Run(ctx context.Context) error {
 	defer ticker.Stop()
 	var wrong outOfStep
 	var earlier lingering
+	var last map[subject]Notice
 	for ctx.Err() == nil {
 		var now map[subject]Notice
 		at := t.log.Now()
@@ -64,6 +66,12 @@ func (t *Task) Run(ctx context.Context) error {
 			earlier.keep(s, now)
 		})
 		wrong = wrong.observe(t.caches.Status(""), now)
+		for s, n := range now {
+			n.began = cmp.Or(last[s].began, time.Now().Add(-time.Duration(n.LagMs)*time.Millisecond))
+			now[s] = n
+		}
+		last = now
+
 		for _, teller := range tellers {
 			teller.hear(maps.Clone(now))
 		}

@@ -2,6 +2,7 @@ package alert
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -32,6 +33,8 @@ type teller struct {
 	look chan map[subject]Notice // holds the newest conditions
 	told map[subject]telling
 	said bool // the log already says that the hook does not answer
+
+	retryAfter time.Duration // what the hook has asked for in its last response
 }
 
 // telling is what a hook has received about a condition.
@@ -85,7 +88,7 @@ func (t *teller) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if pause.For(ctx, rand.N(wait)+wait/2) != nil {
+		if pause.For(ctx, max(rand.N(wait)+wait/2, t.retryAfter)) != nil {
 			return
 		}
 		wait = min(2*wait, t.task.cfg.RetryMax)
@@ -94,12 +97,15 @@ func (t *teller) run(ctx context.Context) {
 
 // news returns the notices that the hook has not received yet.
 func (t *teller) news(now map[subject]Notice) []Notice {
+	if t.hook.Format == FormatSlack {
+		now = t.byCause(now)
+	}
+
 	var out []Notice
 	for s, n := range now {
 		had, known := t.told[s]
-		tooBrief := (s.kind == Lag || s.kind == Cache) && n.LagMs < uint64(t.hook.lag().Milliseconds())
 		switch {
-		case !t.hook.wants(s.kind) || tooBrief:
+		case !t.hook.wants(s.kind) || t.isTooBrief(n):
 			delete(now, s)
 		case !known || grew(had.Notice, n) && time.Since(had.at) >= t.task.cfg.Repeat:
 			out = append(out, n)
@@ -119,6 +125,11 @@ func (t *teller) news(now map[subject]Notice) []Notice {
 	return out
 }
 
+// isTooBrief reports whether a condition has not yet lasted for the hook's lag.
+func (t *teller) isTooBrief(n Notice) bool {
+	return (n.Kind == Lag || n.Kind == Cache) && n.LagMs < uint64(t.hook.lag().Milliseconds())
+}
+
 // tell sends notices, and returns false after the first failure. The remaining ones wait for the next check.
 func (t *teller) tell(ctx context.Context, news []Notice) bool {
 	for _, n := range news {
@@ -131,10 +142,14 @@ func (t *teller) tell(ctx context.Context, news []Notice) bool {
 			return false
 		}
 		t.said = false
-		if s := (subject{n.Kind, n.Mapping}); n.State == Resolved {
+		if s := (subject{n.Kind, cmp.Or(n.group, n.Mapping)}); n.State == Resolved {
 			delete(t.told, s)
 		} else {
 			t.told[s] = t.told[s].with(n)
+		}
+
+		if t.hook.Format == FormatSlack && pause.For(ctx, slackEvery) != nil {
+			return false
 		}
 	}
 	return true
@@ -142,6 +157,7 @@ func (t *teller) tell(ctx context.Context, news []Notice) bool {
 
 // post sends one notice. Its errors contain no part of the address.
 func (t *teller) post(ctx context.Context, n Notice) error {
+	t.retryAfter = 0
 	body, err := json.Marshal(t.hook.body(n, t.task.cfg.Repeat))
 	if err != nil {
 		return err
@@ -165,9 +181,19 @@ func (t *teller) post(ctx context.Context, n Notice) error {
 	defer answer.Body.Close()
 	_, _ = io.CopyN(io.Discard, answer.Body, noticeMax) // so that the connection can be reused
 	if answer.StatusCode/100 != 2 {
+		t.retryAfter = retryAfter(answer.Header.Get("Retry-After"))
 		return fmt.Errorf("%w: status %d", errUnheard, answer.StatusCode)
 	}
 	return nil
+}
+
+// retryAfter reads the header of that name, which has seconds or a date. A wrong value must not silence a hook for good.
+func retryAfter(header string) time.Duration {
+	wait, _ := time.ParseDuration(header + "s")
+	if at, err := http.ParseTime(header); err == nil {
+		wait = time.Until(at)
+	}
+	return min(wait, time.Hour)
 }
 
 // kindOfFailure describes an error of a request without its address, whose path may be a secret.
