@@ -42,7 +42,7 @@ func (p *reconciliation) checkpoint(ctx context.Context) error {
 		return nil
 	}
 	c := p.logged.Counts
-	return p.awaitApproval(ctx, fsm.ApproveCap, fmt.Sprintf("cap: %d of %d rows differed and were repaired, as many as this reconciliation may without another word; more differ; next: %s",
+	return p.awaitApproval(ctx, fsm.ApproveCap, fmt.Sprintf("%d of %d rows differed and were repaired, which is the limit without an approval; the next row that differs is %s",
 		c.Repaired-p.logged.Filled, c.Rows, beyond.found.PK))
 }
 

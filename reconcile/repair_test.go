@@ -92,7 +92,7 @@ func TestTask_IsHeldAtTheCap(t *testing.T) {
 		if limit >= planted {
 			want = fsm.ReconciliationDone
 		}
-		if p.State != want || (want == fsm.ReconciliationAwaitingApproval) != (p.ApprovalFor == fsm.ApproveCap && strings.HasPrefix(p.Reason, fmt.Sprintf("cap: %d of ", limit))) {
+		if p.State != want || (want == fsm.ReconciliationAwaitingApproval) != (p.ApprovalFor == fsm.ApproveCap && strings.HasPrefix(p.Reason, fmt.Sprintf("%d of ", limit))) {
 			t.Errorf("cap %d: %s %q", limit, p.State, p.Reason)
 		}
 	}
