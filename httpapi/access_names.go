@@ -20,7 +20,7 @@ var levels = map[string]access.Level{
 	"audit.list": access.Read, "events.stream": access.Read, "why": access.Read, "batch": access.Use,
 
 	api.OpNewToken: access.Admin, api.OpSetTokenRights: access.Admin, api.OpRenewToken: access.Admin, api.OpEndTokenSecret: access.Admin,
-	api.OpDeleteToken: access.Admin, "tokens.get": access.Admin, "tokens.list": access.Admin, "tokens.test": access.Admin, "tokens.own": access.None,
+	api.OpDeleteToken: access.Admin, "tokens.get": access.Admin, "tokens.list": access.Admin, "tokens.test": access.Admin,
 
 	api.OpOpenSession: access.Use, api.OpCloseSession: access.Use, "sessions.keepalive": access.Use, "sessions.get": access.Read, "sessions.list": access.Read,
 

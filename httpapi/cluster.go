@@ -221,12 +221,16 @@ func callerName(a fsm.AuditEntry) string {
 	return a.Name
 }
 
-func (s *Server) about(context.Context, *struct{}) (*answer[api.About], error) {
+func (s *Server) about(ctx context.Context, _ *struct{}) (*answer[api.About], error) {
 	links := map[string]string{"api": "/openapi.json", "cluster": "/v1/cluster", "ready": "/readyz", "metrics": "/metrics"}
 	if s.cfg.Page != nil {
 		links["page"] = pagePath + "/"
 	}
-	return &answer[api.About]{Body: api.About{Name: "quiesce", Version: s.cfg.Version, Node: s.cfg.Node, Links: links}}, nil
+	about := api.About{Name: "quiesce", Version: s.cfg.Version, Node: s.cfg.Node, Links: links}
+	for _, right := range exchangeOf(ctx).who().rights {
+		about.Rights = append(about.Rights, right.String())
+	}
+	return &answer[api.About]{Body: about}, nil
 }
 
 // nearest returns the existing path that has the longest common beginning with an unknown one.

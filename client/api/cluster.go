@@ -145,6 +145,7 @@ type About struct {
 	Version string            `json:"version" doc:"Of the program"`
 	Node    string            `json:"node" doc:"Id of the node that responds"`
 	Links   map[string]string `json:"links" doc:"Further paths"`
+	Rights  []string          `json:"rights,omitempty" doc:"The permissions of the caller, LEVEL:NAME each"`
 }
 
 // Health is the answer to /healthz and /readyz if the node is healthy or ready. Otherwise the answer is a Problem.
