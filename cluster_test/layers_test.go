@@ -91,7 +91,7 @@ var house = map[string]room{
 	"internal/clusterkey": {own: []string{"client/token", "fsm", "internal/textfile"}}, // identifies nodes and administrators
 
 	// Layer 2.
-	"internal/page":           {own: []string{"internal/cache/removal", "internal/mapping", "client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
+	"internal/page":           {own: []string{"internal/access", "internal/cache/removal", "internal/mapping", "client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
 	"internal/cache/compare":  {own: []string{"internal/cache/orphan", "internal/cache/spot", "fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
 	"internal/solo":           {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
 	"httpapi":                 {own: []string{"internal/leader", "internal/coalesce", "internal/secret", "internal/cache/orphan", "internal/cache/removal", "client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/cache/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},

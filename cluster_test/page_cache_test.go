@@ -70,10 +70,10 @@ func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
 	v.confirmation(settings+"&include=password", `name="include" value="password" checked`, "***", "!hunter2", "!looks secret")
 	v.sees(v.open("plan", form, "Origin", "https://other.example"), 403)
 	v.sees(v.open("plan", settings), 400)
-	v.sees(v.open("plan", form+"&exclude=password"), 200, "Nothing was added", "!looks secret")
+	v.sees(v.open("plan", form+"&exclude=password"), 200, "This is the new plan", "!looks secret")
 	form = v.confirmation(settings + "&exclude=password")
 	exec("ALTER TABLE `" + table + "` ADD salary INT")
-	v.sees(v.open("plan", form), 200, "Nothing was added", "<code>salary</code>")
+	v.sees(v.open("plan", form), 200, "This is the new plan", "<code>salary</code>")
 	v.sees(v.open("caches", ""), 200, "No cache yet")
 
 	form = v.confirmation(settings + "&exclude=password&exclude=salary")
@@ -85,7 +85,7 @@ func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
 		return nil
 	})
 	v.await("caches", "first fill: 1 written")
-	v.sees(v.open("plan", form), 200, "Nothing was added", "exists already", `!name="shown"`)
+	v.sees(v.open("plan", form), 200, "!This is the new plan", "exists already", `!name="shown"`)
 	v.sees(v.open("tables", ""), 200, `href="cache?name=users"`, "!quiesce_")
 	v.sees(v.open("activity", ""), 200, "Added or changed a cache", "Listed the tables of a source")
 
@@ -157,7 +157,7 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 	v.open("do", "do=fix&on=products&pk=88")
 	v.sees(v.open("row?name=products&pk=88", ""), 200, "None in the last", "!has waited")
 	v.sees(v.open("confirm?do=delete-keys&on=products&pk=88", ""), 200, "such as a draft", `name="pk" value="88"`)
-	v.sees(v.open("do", "do=delete-keys&on=products&pk=88"), 200, "The keys are being deleted.")
+	v.sees(v.open("do", "do=delete-keys&on=products&pk=88"), 200, "The keys were queued for deletion.")
 	harness.Eventually(t, time.Minute, "the deletion", func() error {
 		if cache.Client.Exists(t.Context(), draft).Val() > 0 {
 			return fmt.Errorf("Redis still has %s", draft)

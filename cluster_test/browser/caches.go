@@ -3,12 +3,14 @@ package browser
 import (
 	"database/sql"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 )
@@ -35,6 +37,7 @@ func (w *world) createTables(t harness.T) {
 	w.exec(t, "CREATE TABLE Customers (id INT PRIMARY KEY, name VARCHAR(40), note TEXT, password VARCHAR(40))",
 		"INSERT INTO Customers VALUES "+strings.Join(rows, ","),
 		"CREATE TABLE `"+markup+"` (line TEXT)", "CREATE TABLE orders (id INT PRIMARY KEY, total DECIMAL(8,2))",
+		"CREATE TABLE `订单` (id INT PRIMARY KEY)",
 		"CREATE TABLE articles (id INT PRIMARY KEY, name TEXT)", "INSERT INTO articles VALUES (1, 'a lamp'), (2, 'a desk')")
 }
 
@@ -53,7 +56,7 @@ func (w *world) addCache(t harness.T) {
 	w.await(t, "After 7 days")
 	w.press(t, " password", " ")
 	w.press(t, "Add the cache", enter)
-	w.await(t, "Nothing was added") // the plan that was shown had a warning about that column
+	w.await(t, "This is the new plan") // the plan that was shown had a warning about that column
 	w.press(t, "Add the cache", enter)
 	w.await(t, "The cache was added.", "customers is in step", "first fill: 299 written", "customers:{id}")
 	w.shoot(t, "add-done")
@@ -82,10 +85,12 @@ func (w *world) failingRows(t harness.T) {
 	w.press(t, "Reason", "moving Redis"+enter)
 	w.await(t, "The pause was made by", "moving Redis")
 	w.shoot(t, "cache-failing")
+	w.Must(t, "quiesce outbox pause --target cache --reason 'a new Redis'")
 	w.press(t, "Resume deliveries", enter)
-	w.await(t, "Deliveries have resumed.")
+	w.await(t, "The pause of this cache has ended.", "All deliveries to cache are paused")
+	w.Must(t, "quiesce outbox resume --target cache")
 	w.press(t, "4711", enter)
-	w.await(t, "Its last change is a dead letter", "Grace Hopper")
+	w.await(t, "Its last change is a dead letter", "Grace Hopper", "a value of another type")
 	w.shoot(t, "row-dead")
 }
 
@@ -105,6 +110,12 @@ func (w *world) adoptCache(t harness.T) {
 	w.shoot(t, "adopt-all-tables")
 	w.press(t, "Show the plan for articles", enter)
 	w.await(t, ":1:article:{id} in the Redis server cache", "no key is invalidated now")
+
+	w.open(t, "tables")
+	w.press(t, "Adopt the keys of 订单", enter)
+	w.await(t, "Give the cache a name")
+	w.press(t, "Name of the cache", "purchases"+enter)
+	w.await(t, "Another template")
 
 	w.open(t, "adopt?source=main&table=articles")
 	w.await(t, "seem to cache the table articles", "only in Redis", "cannot be derived from a row")
@@ -135,14 +146,18 @@ func (w *world) obstaclesAndTriggers(t harness.T) {
 func (w *world) changesAndRemovesCache(t harness.T) {
 	w.exec(t, "CREATE TABLE notes (id INT PRIMARY KEY, body TEXT, token TEXT)")
 	w.exec(t, "INSERT INTO notes VALUES (1, 'hello', 'x')")
-	w.Must(t, "echo '{name: shop, caches: {notes: {exclude: [token]}}}' | quiesce apply -f - --yes")
+	w.Must(t, "echo '{name: shop, caches: {notes: {exclude: [token], owns_prefix: true}}}' | quiesce apply -f - --yes")
 	w.open(t, "cache?name=notes")
 	w.await(t, "declares this cache", "Changes", "Delay, at most")
 	w.shoot(t, "cache-declared")
 	w.press(t, "Change the cache", enter)
 	w.await(t, "The plan", "its next apply undoes")
-	w.press(t, "Keys expire after", "1h"+enter)
-	w.await(t, "ttl_ms: from none to 3600000")
+	if !must(t, w.tab, chromedp.Evaluate[bool](`document.querySelector("[name=owns_prefix]").checked`)) {
+		t.Error("the cache owns its keys, and the box is not ticked")
+	}
+	w.press(t, "Keys expire after", "1h")
+	w.press(t, "Change the cache", enter)
+	w.await(t, "This is the new plan", "ttl_ms: from none to 3600000")
 	w.shoot(t, "change")
 	w.press(t, "Change the cache", enter)
 	w.await(t, "The cache was changed.", "notes is in step")
@@ -160,6 +175,34 @@ func (w *world) changesAndRemovesCache(t harness.T) {
 	if cache.Exists(t.Context(), "notes:1").Val() != 0 {
 		t.Error("its key is left")
 	}
+	w.Must(t, "quiesce cache add notes --exclude token --yes")
+	w.open(t, "caches?done=remove&name=notes")
+	w.await(t, "notes")
+	w.lacks(t, "was removed")
+}
+
+func (w *world) approval(t harness.T) {
+	cache := redis.NewClient(&redis.Options{Addr: w.servers.RedisAddr})
+	defer cache.Close()
+	if err := cache.Set(t.Context(), "product:7", "{}", redis.KeepTTL).Err(); err != nil {
+		t.Fatal(err)
+	}
+	options := api.ReconciliationOptions{Mode: api.ReconciliationRewrite, Cap: new(uint64), ConfirmDelayMs: 1}
+	w.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/reconciliations", Body: api.StartReconciliation{Mapping: "products", ReconciliationOptions: options}}, nil)
+
+	w.open(t, "")
+	w.await(t, "which is the limit without an approval")
+	const card = `[...document.querySelectorAll(".concern")].find(c => c.innerText.includes("without an approval")).lastChild.getAttribute("href")`
+	w.open(t, must(t, w.tab, chromedp.Evaluate[string](card)))
+	w.await(t, "Look at the differences first", "Approve…")
+	w.open(t, "cache?name=products")
+	w.await(t, "awaits approval.", "Look at the differences first")
+	w.lacks(t, "Repair all rows")
+	w.shoot(t, "approval")
+	w.press(t, "Approve", enter)
+	w.await(t, "may repair as many keys again")
+	w.press(t, "Approve", enter)
+	w.await(t, "is done")
 }
 
 func (w *world) chartsOfCache(t harness.T) {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -252,8 +254,50 @@ func (w *world) signIn(t harness.T) {
 		t.Errorf("the token sees %d locks", n)
 	}
 	w.shoot(t, "signed-in")
+	w.press(t, "billing", enter)
+	w.await(t, "Holders")
+	w.lacks(t, "Take by force")
+	w.press(t, "Caches", enter)
+	w.await(t, "None that this token may see.")
+	w.lacks(t, "No cache yet")
 	if messages := w.messages(); len(messages) != 1 || !strings.Contains(messages[0], "401") {
 		t.Errorf("the console has %q", messages)
+	}
+}
+
+// behindProxy signs in at a linked screen below a path prefix, acts there, and has the sign-in end under the open page.
+func (w *world) behindProxy(t harness.T) {
+	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: w.cluster.Follower().HTTPAddr})
+	proxy := httptest.NewTLSServer(http.StripPrefix("/quiesce", node))
+	node.Transport = proxy.Client().Transport // the nodes have the proxy's certificate
+	defer proxy.Close()
+	defer proxy.CloseClientConnections() // a live screen never ends its request
+
+	secret := regexp.MustCompile(`qt1\.[\w.-]+`).FindString(w.Must(t, "quiesce token new operator operate:mailer"))
+	must(t, w.tab, chromedp.Navigate(proxy.URL+"/quiesce/ui/service?name=mailer"))
+	w.press(t, "Access token", secret+enter)
+	w.await(t, "Service mailer", "Sign out")
+	w.press(t, "Freeze", enter)
+	w.await(t, "gets permission to stop")
+	w.press(t, "Reason", "a sale"+enter)
+	w.await(t, "The service is frozen.", "Unfreeze")
+
+	// This is what another tab does when it signs out.
+	must(t, w.tab, chromedp.Evaluate[bool](`fetch("sign-out", {method: "POST", redirect: "manual"}).then(() => true)`, chromedp.EvalAwaitPromise))
+	w.await(t, "Access token")
+	w.lacks(t, "mailer")
+	w.press(t, "Access token", secret+enter)
+	w.await(t, "Service mailer", "Unfreeze")
+	w.lacks(t, "The service is frozen.")
+	w.press(t, "Unfreeze", enter)
+	w.await(t, "as far as the budget allows")
+	w.press(t, "Reason", "over"+enter)
+	w.await(t, "no longer frozen")
+
+	w.open(t, "activity")
+	w.await(t, "Froze a service", "Unfroze a service")
+	if messages := w.messages(); len(messages) != 1 || !strings.Contains(messages[0], "401") {
+		t.Errorf("the console has %q, want only the status of the first form", messages)
 	}
 }
 
@@ -340,6 +384,6 @@ func (w *world) serverGone(t harness.T) {
 	if err := w.ui.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	w.await(t, "does not answer. This picture is from")
+	w.await(t, "does not answer. This picture is from", "another node, or run quiesce ui")
 	w.shoot(t, "server-gone")
 }

@@ -95,6 +95,13 @@ func (b *tab) await(t harness.T, texts ...string) {
 	})
 }
 
+// lacks fails if the visible text has a text.
+func (b *tab) lacks(t harness.T, text string) {
+	if shown := must(t, b, chromedp.Evaluate[string]("document.body.innerText")); strings.Contains(shown, text) {
+		t.Errorf("%q is in:\n%s", text, shown)
+	}
+}
+
 // press goes to a link, button or field with the Tab key, and types there. Nothing here uses a mouse.
 func (b *tab) press(t harness.T, label, keys string) {
 	const tabsMax = 80

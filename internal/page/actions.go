@@ -51,15 +51,15 @@ var actions = map[string]action{
 
 	"start-rollout":  {"Start", "Rollout %s begins to stop instances.", true, "The rollout has started.", "rollout", wish("rollouts", "start")},
 	"pause-rollout":  {"Pause", "", false, "The rollout is paused.", "rollout", wish("rollouts", "pause")},
-	"resume-rollout": {"Resume", "", false, "The rollout continues.", "rollout", wish("rollouts", "resume")},
+	"resume-rollout": {"Resume", "", false, "The rollout is no longer paused.", "rollout", wish("rollouts", "resume")},
 	"cancel-rollout": {"Cancel the rollout", "Rollout %s ends for good, and stops no further instance. This does not restart the instances that have already stopped.", true, "The rollout is cancelled.", "rollout", wish("rollouts", "cancel")},
 
-	"fix": {"Fix it", "", false, "The row is being delivered again.", "row",
+	"fix": {"Fix it", "", false, "The row was queued for delivery.", "row",
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/keys/check", api.CheckKey{Mapping: f.on, PK: primaryKey(f.pk), Fix: true}
 		}},
 	"delete-keys": {"Delete the keys", "The table of %s has no such row, so its keys are deleted from Redis. " +
-		"If they hold data that exists only there, such as a draft, that is lost.", false, "The keys are being deleted.", "row",
+		"If they hold data that exists only there, such as a draft, that is lost.", false, "The keys were queued for deletion.", "row",
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/keys/check", api.CheckKey{Mapping: f.on, PK: primaryKey(f.pk), Fix: true, Approve: true}
 		}},
@@ -73,17 +73,17 @@ var actions = map[string]action{
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/outbox/pause", api.PauseOutbox{OutboxScope: api.OutboxScope{Mapping: f.on}, Reason: f.reason}
 		}},
-	"resume-cache": {"Resume deliveries", "", false, "Deliveries have resumed.", "cache",
+	"resume-cache": {"Resume deliveries", "", false, "The pause of this cache has ended.", "cache",
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/outbox/resume", api.OutboxScope{Mapping: f.on}
 		}},
 
 	"pause-reconciliation":  {"Pause", "", false, "The reconciliation is paused.", "reconciliation", wish("reconciliations", "pause")},
-	"resume-reconciliation": {"Resume", "", false, "The reconciliation continues.", "reconciliation", wish("reconciliations", "resume")},
+	"resume-reconciliation": {"Resume", "", false, "The reconciliation is no longer paused.", "reconciliation", wish("reconciliations", "resume")},
 	"cancel-reconciliation": {"Cancel the reconciliation", "Reconciliation %s ends for good. Another one begins at the first row.", false, "The reconciliation is cancelled.", "reconciliation", wish("reconciliations", "cancel")},
-	"approve":               {"Approve", "Reconciliation %s may repair as many keys again.", false, "The reconciliation continues.", "reconciliation", wish("reconciliations", "approve")},
+	"approve":               {"Approve", "Reconciliation %s may repair as many keys again.", false, "Further repairs were approved.", "reconciliation", wish("reconciliations", "approve")},
 	"delete-orphans": {"Delete the keys", "Reconciliation %s deletes the keys without a row that it has asked about. This cannot be undone.",
-		false, "The keys are being deleted.", "reconciliation", wish("reconciliations", "approve")},
+		false, "The deletion of the keys was approved.", "reconciliation", wish("reconciliations", "approve")},
 	"keep-orphans": {"Keep the keys", "The keys without a row stay, and reconciliation %s ends. If one of them caches a deleted row, it stays stale.",
 		false, "The keys stay.", "reconciliation",
 		func(f form) (string, string, any) {
@@ -142,7 +142,7 @@ func confirm(r *reader) data {
 func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 	call := p.door.caller(r)
 	if call == nil {
-		write(w, p.signInView(""))
+		write(w, p.signInView("", ""))
 		return
 	}
 
@@ -159,6 +159,11 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 	}
 
 	next, query := a.screen, a.back(f.on, f.pk)
+	if a.Reason && f.reason == "" {
+		write(w, notDone(&api.Problem{Status: http.StatusBadRequest, Title: "Go back, and give a reason for the audit log."}, next+"?"+query.Encode()))
+		return
+	}
+
 	method, path, body := a.request(f)
 	creates := createdBy[name]
 	var created struct{ ID uint64 }

@@ -2,11 +2,24 @@ package page
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
 
-func activity(r *reader) data { return data{"Audit": list[api.Audit](r, "/v1/audit")} }
+func activity(r *reader) data {
+	audit := list[api.Audit](r, "/v1/audit")
+	if audit == nil {
+		return nil
+	}
+	for i, entry := range audit.Entries {
+		// The only detail of a switch is its new position.
+		if switched := entry.Action + " " + strings.Join(entry.Details, " "); deeds[switched] != "" {
+			audit.Entries[i].Action, audit.Entries[i].Details = switched, nil
+		}
+	}
+	return data{"Audit": audit}
+}
 
 // deed returns an action of the audit log in words. One that this version does not know keeps its name.
 func deed(action string) string { return cmp.Or(deeds[action], action) }
@@ -66,10 +79,12 @@ var deeds = map[string]string{
 	"schedules.put":               "Scheduled reconciliations",
 	"services.accept":             "Accepted fewer instances",
 	"services.delete":             "Removed a service",
-	"services.freeze":             "Froze or unfroze a service",
+	"services.freeze true":        "Froze a service",
+	"services.freeze false":       "Unfroze a service",
 	"services.patch":              "Changed a service",
 	"services.put":                "Added or changed a service",
-	"services.read_only":          "Switched the read-only mode of a service",
+	"services.read_only true":     "Made a service read-only",
+	"services.read_only false":    "Made a service writable",
 	"sources.table":               "Read the columns of a table",
 	"sources.tables":              "Listed the tables of a source",
 	"token.delete":                "Removed a token",

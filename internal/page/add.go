@@ -113,6 +113,9 @@ func plan(r *reader) data {
 	if len(found.Spec) > 0 {
 		spec := decodeSpec(r, found.Spec)
 		out["Spec"], out["Withheld"] = spec, withheldColumns(table, spec, r.query)
+		if request.OwnsPrefix == nil {
+			showOwnership(r.query, spec)
+		}
 	}
 	if len(found.Obstacles) == 0 {
 		out["Shown"] = fingerprint(found)
@@ -134,7 +137,7 @@ func waysOf(r *reader, source string) []string {
 func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 	call := p.door.caller(r)
 	if call == nil {
-		write(w, p.signInView(""))
+		write(w, p.signInView("", ""))
 		return
 	}
 	shown := r.PostFormValue("shown")
@@ -148,7 +151,7 @@ func (p *Page) addCache(w http.ResponseWriter, r *http.Request) {
 	again := "plan?" + settings.Encode()
 	name, request, mistake := cacheRequest(settings)
 	if mistake != "" {
-		redirect(w, again+"&changed=1")
+		redirect(w, again)
 		return
 	}
 
@@ -210,8 +213,8 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 		}
 	}
 
-	if form.Has("owns_prefix") {
-		request.OwnsPrefix = new(true)
+	if isTicked := form.Has("owns_prefix"); isTicked != form.Has("was_owned") {
+		request.OwnsPrefix = &isTicked
 	}
 	if form.Has("change") || form.Has("include") {
 		unticked := slices.DeleteFunc(slices.Clone(form["was_excluded"]), func(name string) bool { return slices.Contains(request.Exclude, name) })
@@ -300,7 +303,7 @@ func addCommand(name string, r api.CacheRequest) string {
 		flag("ttl", (time.Duration(*r.TTLMs) * time.Millisecond).String())
 	}
 	if r.OwnsPrefix != nil {
-		command += " --owns-prefix"
+		command += fmt.Sprint(" --owns-prefix=", *r.OwnsPrefix)
 	}
 	return command
 }

@@ -1,11 +1,13 @@
 package page
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // surveyShownAfter is how long the screen of a survey waits for its end before it shows the progress.
@@ -39,7 +41,13 @@ func survey(r *reader) data {
 		r.note("Choose a table first.")
 		return nil
 	}
-	return runSurvey(r, "adopt", cachePath(nameFor(table))+"/survey", func(s api.Survey) data {
+
+	name := cmp.Or(r.query.Get("name"), nameFor(table))
+	if !mapping.ValidName(name) {
+		r.still = true
+		return data{"NameWanted": badName}
+	}
+	return runSurvey(r, "adopt", cachePath(name)+"/survey", func(s api.Survey) data {
 		return data{"Sections": explain.SurveySections(s)}
 	})
 }

@@ -85,6 +85,8 @@ type reader struct {
 	still    bool       // the screen does not follow changes
 	problems []string
 
+	permissions permissions
+
 	patience time.Duration // for one call; 0 means callMax
 	memory   memory        // nil unless the rendering is one of a stream
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/access"
 )
 
 // cache shows what a cache holds, where, and what keeps it from being right.
@@ -20,12 +21,15 @@ func cache(r *reader) data {
 	}
 
 	why := r.why("cache", name)
-	if status := ask[api.Cache](r, cachePath(name), nil); status != nil && why != nil {
+	if status := ask[api.Cache](r, cachePath(name), nil); status != nil && why != nil && r.permissions.cover(access.Operate, name) {
 		why.Next = cmp.Or(adviceOnReason[status.Reason], why.Next)
 	}
 
-	out := data{"Spec": spec, "Fields": keyFields(r, spec), "Why": why,
-		"Reconciliations": read[api.Reconciliations](r, "/v1/reconciliations", "mapping", name, "limit", recentMax)}
+	latest := read[api.Reconciliations](r, "/v1/reconciliations", "mapping", name, "limit", recentMax)
+	out := data{"Spec": spec, "Fields": keyFields(r, spec), "Why": why, "Reconciliations": latest}
+	if latest != nil && len(latest.Reconciliations) > 0 {
+		out["Latest"] = latest.Reconciliations[0] // while it is unfinished, no other can start
+	}
 	out["File"] = fileOf(r, name)
 	out["Table"] = tableName(spec)
 	if history := ask[api.CacheHistory](r, cachePath(name)+"/history", nil); history != nil {

@@ -30,6 +30,17 @@ func showPresentSettings(r *reader, table *api.Table) bool {
 	return true
 }
 
+// showOwnership ticks the box owns_prefix as the plan has it. Only a change of that box declares something, because a tick that
+// the viewer has merely left must not claim the keys of another template. spec may be nil.
+func showOwnership(form url.Values, spec *api.MappingSpec) {
+	for _, name := range []string{"owns_prefix", "was_owned"} {
+		form.Del(name)
+		if spec != nil && spec.OwnsPrefix {
+			form.Set(name, "on")
+		}
+	}
+}
+
 // withheldColumns returns the columns that are cached only if the viewer names them: those that a plan leaves out unasked, and those
 // that the form names already. spec may be nil.
 func withheldColumns(table *api.Table, spec *api.MappingSpec, form url.Values) (names []string) {
@@ -60,8 +71,9 @@ var (
 
 // adviceOnReason has the button of a cache's screen that does what the command in its status would do.
 var adviceOnReason = map[string]string{
-	api.CacheDeadLetters:   `Then press "Try dead letters again".`,
-	api.CacheChangesMissed: `Press "Repair all rows".`,
+	api.CacheDeadLetters:    `Then press "Try dead letters again".`,
+	api.CacheChangesMissed:  `Press "Repair all rows".`,
+	api.CacheAwaitsApproval: "Look at the differences, and then decide with the buttons above.",
 }
 
 // inWordsOfThePage replaces the advice of a plan, which names flags, by advice that names controls.

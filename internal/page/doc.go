@@ -8,6 +8,8 @@
 // that reads and one template. A live screen is rendered again each second in the goroutine of its request, and is sent
 // if it has changed. Without a leader it reads the node's own copy, and leaves out what only a leader knows.
 //
+// A screen offers only the buttons that the viewer's permissions cover, and none without a leader.
+//
 // Adding or changing a cache has three steps, and the page keeps nothing between them. The confirmation carries the settings and a
 // fingerprint of the plan that was shown, and is carried out only if a new plan has the same fingerprint.
 //

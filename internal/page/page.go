@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/access"
 	"github.com/quiescehq/quiesce/internal/explain"
 )
 
@@ -85,6 +86,7 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // view is what a template gets.
 type view struct {
 	Screen, Section, Title string
+	Address                string // to which a sign-in returns
 	Query                  url.Values
 	Cluster                *api.Cluster // only for the overview, and if Stale
 	Why                    api.Why      // of the cluster
@@ -95,6 +97,7 @@ type view struct {
 	Problems               []string
 	Data                   data
 	status                 int
+	permissions            permissions
 }
 
 type data = map[string]any
@@ -103,13 +106,16 @@ type data = map[string]any
 func (p *Page) look(r *http.Request, name string, s screen, kept memory) view {
 	call := p.door.caller(r)
 	if call == nil {
-		return p.signInView("")
+		return p.signInView("", "")
 	}
 	rd := &reader{ctx: r.Context(), call: call, query: r.URL.Query(), memory: kept}
 	v := view{Screen: name, Section: s.section, Title: s.title, Query: rd.query, Done: actions[rd.query.Get("done")].done, status: http.StatusOK}
 	if s.subject != "" {
 		v.Title += " " + rd.query.Get(s.subject)
 	}
+	query := r.URL.Query()
+	query.Del("done")
+	v.Address = name + "?" + query.Encode()
 	authorization, _ := p.sessions.find(r)
 	v.SignedIn = authorization != ""
 	v.MaySignIn = p.door.takesToken() && !v.SignedIn
@@ -117,7 +123,8 @@ func (p *Page) look(r *http.Request, name string, s screen, kept memory) view {
 	if err := rd.send(http.MethodGet, "/", nil, &about); err != nil {
 		return p.refused(v, err)
 	}
-	v.Node = about.Node
+	rights, _ := access.ParseAll(about.Rights) // those of a newer node leave the decision to the API
+	v.Node, v.permissions, rd.permissions = about.Node, permissions(rights), permissions(rights)
 	// The state of the cluster makes every node compute a digest, so it is read only where it is shown.
 	readCluster := func() error {
 		v.Cluster = &api.Cluster{}
@@ -145,9 +152,9 @@ func (p *Page) refused(v view, err error) view {
 	v.status = statusOf(err)
 	switch {
 	case v.MaySignIn && (v.status == http.StatusUnauthorized || v.status == http.StatusMisdirectedRequest): // with a token, any host name will do
-		return p.signInView("")
+		return p.signInView("", v.Address)
 	case v.status == http.StatusUnauthorized:
-		return p.signInView(words(err))
+		return p.signInView(words(err), v.Address)
 	}
 	v.Screen, v.Problems, v.Data, v.Live = "refused", []string{words(err)}, nil, v.status >= http.StatusInternalServerError
 	return v

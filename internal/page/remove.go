@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -41,7 +42,7 @@ func ownsKeys(spec *api.MappingSpec) bool { return spec.OwnsPrefix && spec.Mode 
 func (p *Page) removeCache(w http.ResponseWriter, r *http.Request) {
 	call := p.door.caller(r)
 	if call == nil {
-		write(w, p.signInView(""))
+		write(w, p.signInView("", ""))
 		return
 	}
 	name := r.PostFormValue("name")
@@ -61,17 +62,24 @@ func (p *Page) removeCache(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	formerKeysStay, err := remover.Finish(r.Context(), begun)
-	switch {
-	case errors.Is(err, errStillRemoving):
-		redirect(w, link("caches", "removing", name))
-	case err != nil:
+	if _, err := remover.Finish(r.Context(), begun); err != nil && !errors.Is(err, errStillRemoving) {
 		write(w, notRemoved(err, name))
-	case formerKeysStay:
-		redirect(w, link("caches", "removed", name, "former", "stay"))
-	default:
-		redirect(w, link("caches", "removed", name))
+		return
 	}
+	redirect(w, link("caches", "done", "remove", "name", name))
+}
+
+// removalResult says what has become of a cache that the viewer has removed, or returns "" if it exists again.
+func removalResult(name string, now *api.Caches) string {
+	switch at := slices.IndexFunc(now.Caches, func(c api.Cache) bool { return c.Name == name }); {
+	case at >= 0 && now.Caches[at].Reason == api.CacheRemoving:
+		return "The leader has begun to remove the cache " + name + ", which leaves this list when its keys are gone. You can close this page."
+	case at >= 0:
+		return ""
+	case slices.ContainsFunc(now.FormerKeys, func(keys api.FormerKeys) bool { return keys.Cache == name }):
+		return "The cache " + name + " was removed. Some of its former keys are still in Redis; quiesce cache status lists them until they are gone."
+	}
+	return "The cache " + name + " was removed."
 }
 
 // leftAfterRemoval says what a failed removal has left of a cache.

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/access"
 	"github.com/quiescehq/quiesce/internal/explain"
 )
 
@@ -66,6 +68,12 @@ func overview(r *reader) data {
 		}
 	}
 	out := data{"Concerns": found.concerns, "More": found.more, "Caches": found.caches, "Services": found.services}
+	for _, tile := range []string{"Caches", "Services"} {
+		if out[tile] == noneDeclared && !r.permissions.cover(access.Read, access.All) {
+			out[tile] = "none visible"
+		}
+	}
+
 	var h hour
 	if err := r.send(http.MethodGet, historyPath, nil, &h); err == nil {
 		out["Charts"] = h.charts()
@@ -77,10 +85,12 @@ func overview(r *reader) data {
 	return out
 }
 
+const noneDeclared = "none declared"
+
 func share(part, all int, cut bool) string {
 	switch {
 	case all == 0:
-		return "none declared"
+		return noneDeclared
 	case cut:
 		return fmt.Sprintf("%d of the first %d", part, all)
 	}
@@ -138,6 +148,11 @@ func rollouts(r *reader) data {
 	return data{"Rollouts": read[api.Rollouts](r, "/v1/rollouts", query...)}
 }
 
+// stateAfterRollout says what a rollout had done to an instance when it ended early. It no longer waits for any of them.
+var stateAfterRollout = map[string]string{
+	api.TargetPending: "not_reached", api.TargetQueued: "asked_to_stop", api.TargetDraining: "asked_to_stop", api.TargetWaiting: "stopped",
+}
+
 func rollout(r *reader) data {
 	const targetsMax = 100
 	found := read[api.Rollout](r, "/v1/rollouts/"+segment(r.query.Get("id")))
@@ -147,6 +162,11 @@ func rollout(r *reader) data {
 	cut := false
 	for i, step := range found.Steps {
 		step.Targets = slices.DeleteFunc(step.Targets, func(t api.RolloutTarget) bool { return !strings.HasPrefix(t.Name, r.query.Get("prefix")) })
+		for j, t := range step.Targets {
+			if found.State == api.RolloutCancelled || found.State == api.RolloutFailed {
+				step.Targets[j].State = cmp.Or(stateAfterRollout[t.State], t.State)
+			}
+		}
 		found.Steps[i].Targets = step.Targets
 		if len(step.Targets) > targetsMax {
 			open := slices.DeleteFunc(step.Targets, func(t api.RolloutTarget) bool { return t.State == api.TargetDone })
@@ -159,6 +179,9 @@ func rollout(r *reader) data {
 func caches(r *reader) data {
 	out := data{"Reconciliations": read[api.Reconciliations](r, "/v1/reconciliations", "limit", recentMax)}
 	if found := ask[api.Caches](r, "/v1/caches", nil); found != nil {
+		if r.query.Get("done") == "remove" {
+			out["Removal"] = removalResult(r.query.Get("name"), found)
+		}
 		all := slices.DeleteFunc(worstFirst(found.Caches), func(c api.Cache) bool { return !strings.HasPrefix(c.Name, r.query.Get("prefix")) })
 		found.Caches = all[:min(len(all), cachesMax)]
 		out["Caches"], out["More"] = found, len(all)-len(found.Caches)

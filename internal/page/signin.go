@@ -39,7 +39,7 @@ func OnNode(n Node) *Page {
 	mux := p.routes()
 	mux.HandleFunc("GET "+strings.TrimSuffix(nodeBase, "/"), func(w http.ResponseWriter, _ *http.Request) { redirect(w, "."+nodeBase) })
 	mux.HandleFunc("GET "+historyPath, d.history)
-	mux.HandleFunc("GET "+nodeBase+"sign-in", func(w http.ResponseWriter, r *http.Request) { write(w, p.signInView("")) })
+	mux.HandleFunc("GET "+nodeBase+"sign-in", func(w http.ResponseWriter, r *http.Request) { write(w, p.signInView("", r.FormValue("next"))) })
 	mux.HandleFunc("POST "+nodeBase+"sign-in", d.signIn)
 	mux.HandleFunc("POST "+nodeBase+"sign-out", func(w http.ResponseWriter, r *http.Request) {
 		p.sessions.end(w, r)
@@ -64,22 +64,28 @@ func (d nodeDoor) caller(r *http.Request) Call {
 func (d nodeDoor) takesToken() bool { return d.Trusted }
 
 func (d nodeDoor) signIn(w http.ResponseWriter, r *http.Request) {
+	next := r.PostFormValue("next")
 	if !d.takesToken() {
-		write(w, d.page.signInView("This node does not accept tokens from a browser."))
+		write(w, d.page.signInView("This node does not accept tokens from a browser.", next))
 		return
 	}
 	t, err := token.Parse(strings.TrimSpace(r.PostFormValue("token")))
 	if err != nil {
-		write(w, d.page.signInView(err.Error()))
+		write(w, d.page.signInView(err.Error(), next))
 		return
 	}
 	rd := reader{ctx: r.Context(), call: inProcess(d.API, r.Host, t.Header())}
 	if err := rd.send(http.MethodGet, "/", nil, nil); err != nil {
-		write(w, d.page.signInView(words(err)))
+		write(w, d.page.signInView(words(err), next))
 		return
 	}
 	d.page.sessions.begin(w, t.Header())
-	redirect(w, "./")
+
+	// Anybody can write a link, so it leads only to a screen. The overview has no name in its address.
+	if name, _, _ := strings.Cut(next, "?"); screens[name].read == nil || name == "overview" {
+		next = ""
+	}
+	redirect(w, "./"+next)
 }
 
 // history gives the samples to callers that may read the audit log, which needs the right to read all names.
@@ -135,8 +141,8 @@ func (d loopbackDoor) caller(r *http.Request) Call {
 
 func (loopbackDoor) takesToken() bool { return false }
 
-func (p *Page) signInView(problem string) view {
-	v := view{Screen: "sign-in", Title: "Sign in", Data: data{"Form": p.door.takesToken()}, status: http.StatusUnauthorized}
+func (p *Page) signInView(problem, next string) view {
+	v := view{Screen: "sign-in", Title: "Sign in", Address: next, Data: data{"Form": p.door.takesToken()}, status: http.StatusUnauthorized}
 	if problem != "" {
 		v.Problems = []string{problem}
 	}

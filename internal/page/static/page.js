@@ -41,7 +41,7 @@ function close() {
 function fail() {
   close();
   if (!lost.hidden) return;
-  lost.textContent = `${location.host} does not answer. This picture is from ${new Date(heard).toLocaleTimeString()}. Trying again.`;
+  lost.textContent = `${location.host} does not answer. This picture is from ${new Date(heard).toLocaleTimeString()}. Trying again. You can also open the page of another node, or run quiesce ui.`;
   lost.hidden = false;
 }
 
