@@ -301,8 +301,8 @@ func (s *services) WhyRollout(p Rollout) Why {
 		if p.Failure != "" {
 			w.Next = "Look at that instance's log. Then install the former release or a fix, and start a new rollout."
 		} else if step := p.Steps[p.Step]; step.Progress != nil && step.Progress.LacksOnlyAbsent {
-			w.Next = fmt.Sprintf("All instances that run have been restarted. If the others will return, retry with --halt-after %d. To lower the "+
-				"expected number for good: quiesce service accept %s", step.Progress.Absent+1, text.Shell(step.Service))
+			w.Next = "All instances that run have been restarted. If the others will return, retry with the --halt-after that the failure " +
+				"names. To lower the expected number for good: quiesce service accept " + text.Shell(step.Service)
 		} else if step.Progress != nil && step.Progress.Shortage != "" {
 			w.Next = "Look at what starts the missing instances. If they are gone for good: quiesce service accept " + text.Shell(step.Service)
 		}
@@ -325,6 +325,10 @@ func (s *services) WhyRollout(p Rollout) Why {
 		w.Children = append(w.Children, Why{Text: "It observes the canary before it continues.", Ends: p.ObserveTo})
 	}
 	causes := append(s.whyTargets(p, step), s.whyOthersAreDown(p, step)...)
+	if step.Progress != nil && step.Progress.EarlierDueAt > s.counters.Now {
+		causes = append(causes, Why{Text: "It waits for an earlier service, whose instances all fail their ready checks.", Ends: step.Progress.EarlierDueAt,
+			Next: "quiesce instance ls"})
+	}
 
 	// If the rollout waits for an instance that it has not stopped, the service may have been scaled down.
 	isWaiting := len(causes) == 0 || slices.ContainsFunc(step.Targets, func(t RolloutTarget) bool { return t.State == TargetWaiting })

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -141,8 +142,16 @@ var wordings = sync.OnceValue(func() (all []wording) {
 func reworded(message string) string {
 	for _, w := range wordings() {
 		if w.theirs.MatchString(message) {
-			return w.theirs.ReplaceAllString(message, w.ours)
+			return withExponent.ReplaceAllStringFunc(w.theirs.ReplaceAllString(message, w.ours), inDigits)
 		}
 	}
 	return message
+}
+
+// withExponent matches a large limit as huma prints it, such as 8.64e+07.
+var withExponent = regexp.MustCompile(`\b\d(\.\d+)?e\+\d\d$`)
+
+func inDigits(number string) string {
+	value, _ := strconv.ParseFloat(number, 64) // it has matched withExponent
+	return strconv.FormatFloat(value, 'f', -1, 64)
 }

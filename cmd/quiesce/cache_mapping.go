@@ -156,7 +156,7 @@ Amazon ElastiCache refuses that command. The last line has the same rules as an 
 			if len(got.Grants) == 0 {
 				var why []string
 				for _, f := range got.Findings {
-					why = append(why, strings.TrimSpace(f.Field+" "+f.Reason))
+					why = append(why, strings.TrimPrefix(f.Field+": "+f.Reason, ": "))
 				}
 				return fmt.Errorf("the mapping cannot be used: %s", strings.Join(why, "; "))
 			}

@@ -35,6 +35,8 @@ func TestOutbox_CommandsAreThoseOfTheAPI(t *testing.T) {
 		{"mapping ls", 0, "order:{id}"},
 		{"mapping show orders", 0, "mode: invalidate"},
 		{"mapping show nothing", 1, "mapping_not_found"},
+		{"mapping show nothing", 1, "no such mapping"},
+		{"cache status nothing", 1, "no such cache: nothing"},
 		{"mapping check orders", 0, "it can be declared"},
 		{"mapping check other -f " + file, 0, "it can be declared"},
 		{"mapping check other", 1, "mapping_not_found"},

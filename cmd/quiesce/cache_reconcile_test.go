@@ -137,6 +137,7 @@ func TestReconcile_SidesStandBelowEachOtherWithAMarkAtTheFirstDifference(t *test
 		{api.Difference{Class: "stale", Key: "order:4", Expected: `{"id":4,"total":1}`, Actual: `{"id":4,"total":2}`, ExpectedAt: 17, ActualAt: 17, Member: "total"},
 			"stale  order:4\n  table  {\"id\":4,\"total\":1}\n  cache  {\"id\":4,\"total\":2}\n                         ^ total\n"},
 		{api.Difference{Class: "missing", Key: "k", Expected: "a"}, "missing  k\n  table  a\n  cache  (nothing)\n"},
+		{api.Difference{Class: "unverified", Key: "k", Actual: "a"}, "unverified  k\n  table  (no value to show)\n  cache  a\n"},
 		{api.Difference{Class: "orphan", Key: "k", Actual: "a\x1b[2J"}, "orphan  k\n  table  (no row)\n  cache  a\\x1b[2J\n"},
 		{api.Difference{Class: "no_ttl", Key: "k", Expected: "a", Actual: "a"}, "no ttl  k\n  table  a\n  cache  (the same, without an expiry)\n"},
 		{api.Difference{Class: "stale", Key: "k", Expected: long + "é1", Actual: long + "é2", ExpectedAt: 202, ActualAt: 202},

@@ -386,8 +386,8 @@ func sides(d api.Difference) (table, cache string) {
 	switch {
 	case d.Class == api.ClassOrphan:
 		table = "(no row)"
-	case table == "":
-		table = "(nothing)"
+	case table == "": // as in an adopted cache, whose values only the application can build
+		table = "(no value to show)"
 	}
 	if cache == "" {
 		cache = "(nothing)"

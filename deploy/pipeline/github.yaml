@@ -4,7 +4,7 @@ on:
   workflow_dispatch:
     inputs:
       release: {description: Release to roll out, required: true}
-concurrency: rollout # a second rollout for a service is refused anyway; this waits instead
+concurrency: rollout # a second run waits for the first; if a third arrives, GitHub cancels the second
 jobs:
   rollout:
     runs-on: [self-hosted]

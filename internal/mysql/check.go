@@ -290,9 +290,9 @@ func (s *Source) inspectForeignKeys(ctx context.Context, spec mapping.Spec, foun
 	})
 }
 
-// readPrivileges are the privileges of an account that only reads.
+// readPrivileges are the privileges of an account that only reads, and may end transactions.
 var readPrivileges = []string{"SELECT", "USAGE", "SHOW VIEW", "PROCESS", "SHOW DATABASES", "REPLICATION CLIENT", "BINLOG MONITOR", "SLAVE MONITOR",
-	"REFERENCES", "REPLICATION SLAVE"}
+	"REFERENCES", "REPLICATION SLAVE", PrivilegeKill, "CONNECTION_ADMIN"}
 
 // inspectServer returns the part of an inspection that is the same for all tables.
 func (s *Source) inspectServer(ctx context.Context) (*Inspection, error) {

@@ -88,11 +88,12 @@ var (
 // explain reports a syntax error. The library names the line where the enclosing block begins, or none, so this looks
 // for the line with which the complaint first appears.
 func (d *decoding) explain(lines []string) {
-	if d.explainQuotes(lines) {
+	complaint := syntaxError(lines)
+	isTooDeep := strings.Contains(complaint, "max depth")
+	if !isTooDeep && d.explainQuotes(lines) {
 		return
 	}
 
-	complaint := syntaxError(lines)
 	at := min(len(lines)-1, sort.Search(len(lines), func(i int) bool { return syntaxError(lines[:i+1]) == complaint }))
 	cause := anchorName.ReplaceAllString(libraryPlace.ReplaceAllString(complaint, ""), "")
 
@@ -100,6 +101,8 @@ func (d *decoding) explain(lines []string) {
 	advice := "check the indentation, the quotes and the brackets, and that a space follows each colon"
 	pasted := slices.IndexFunc(lines[:at+1], pastedWith.MatchString)
 	switch {
+	case isTooDeep:
+		advice = "lists or objects are nested too deeply"
 	case pasted >= 0 && strings.Contains(lines[pasted], "\u00a0"):
 		at, advice = pasted, "write a plain space after the colon, not a no-break space"
 	case pasted >= 0:

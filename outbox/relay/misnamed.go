@@ -67,7 +67,7 @@ func (m *mover) noteMisnamed(ctx context.Context, out sorted, rows []mysql.Outbo
 		for _, cache := range meant {
 			if missed, isMissed := firstUnreported(rows, row.Mapping, cache); isMissed {
 				out.missed[cache] = text.Clip(fmt.Sprintf("outbox rows name the unknown cache %q and probably mean this one; they were moved to "+
-					"quiesce_refused (such as id %d). Correct the name in the application, and then repair the cache", row.Mapping, missed.ID), fsm.ErrorBytesMax)
+					"quiesce_refused (such as id %d). Correct the name in the application, and then repair the cache. DELETE FROM quiesce_refused removes them", row.Mapping, missed.ID), fsm.ErrorBytesMax)
 			}
 		}
 	}

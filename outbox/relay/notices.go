@@ -35,7 +35,7 @@ func (t *Task) Notices() (notices []string) {
 			if _, isAdded := s.Mapping(unknown.name); !isAdded && time.Since(unknown.seenAt) < unknownNameShownFor {
 				notices = append(notices, fmt.Sprintf("Outbox rows of source %s have named the unknown cache %q in the last two minutes, "+
 					"and were moved to quiesce_refused. Correct the name in the application, and then run quiesce cache repair "+
-					"for the cache that it meant.", source, unknown.name))
+					"for the cache that it meant. DELETE FROM quiesce_refused removes the rows.", source, unknown.name))
 			}
 		})
 
