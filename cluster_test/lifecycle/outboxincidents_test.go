@@ -51,6 +51,14 @@ func outboxIncidents() []outboxIncident {
 
 	return []outboxIncident{
 		{name: "the table is dropped with unread rows", says: []string{"the table quiesce_outbox is missing"}, cause: dropWithUnreadRows, everyDay: true},
+		{name: "the table is dropped, and the caches are repaired without it", says: []string{"the table quiesce_outbox is missing"},
+			cause: func(s *scene) func() {
+				s.exec("DROP TABLE quiesce_outbox")
+				s.awaitText("why", s.printing("why"), "the table quiesce_outbox is missing")
+				s.try("cache repair @ --yes")
+				s.try("cache repair adopted --yes")
+				return nil
+			}},
 		{name: "the table is dropped, and is back before the node", says: []string{"the table quiesce_outbox is missing"}, cause: func(s *scene) func() {
 			dropWithUnreadRows(s)
 			return func() {
@@ -339,7 +347,7 @@ func keyFormsOfTheManual(s *scene) string {
 	return healed
 }
 
-// cachePrecedesOutboxTable has a cache for direct events, which needs no outbox table, and keeps its keys when that is created later.
+// cachePrecedesOutboxTable has a cache whose barriers are false for lack of that table, and which keeps its keys when it is created.
 func cachePrecedesOutboxTable(s *scene) string {
 	s.moveToWorld(newWorld(s.t, api.WayBinlog, 1))
 	s.exec("DROP TABLE quiesce_outbox, quiesce_refused, quiesce_fence", "CREATE TABLE @_rows ("+columns+")")
@@ -353,7 +361,8 @@ func cachePrecedesOutboxTable(s *scene) string {
 	s.cluster.Nodes[0].Kill()
 	s.cluster.Nodes[0].Start()
 	s.cluster.AwaitReady()
-	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
+	s.awaitText("why", s.printing("why"), "the table quiesce_outbox is missing")
+	s.quiesce("why --check", exitDifferent)
 
 	s.runAdvice("quiesce source tables --no-accounts | mysql shop")
 	s.exec("INSERT INTO quiesce_outbox (mapping, pk) VALUES ('@', '[2]')")

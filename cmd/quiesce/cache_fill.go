@@ -251,10 +251,11 @@ func (a *addition) awaitCurrent(ctx context.Context, endsWait func(api.Cache) bo
 		// A slow server may not have been checked since, and an earlier check may have seen half of the triggers.
 		outdated := cache.CheckedAgeMs == nil || *cache.CheckedAgeMs > ask.BeforeMs
 		unchecked := cache.Reason == api.CacheTableUnchecked || (outdated && time.Since(began) < checkWaitMax)
+		lacksOutbox := cache.Way == api.WayOutbox && cache.Reason == api.CacheChangesUnread && cache.Incident != nil
 		switch {
 		case answer.Current, !unchecked && endsWait(cache):
 			return answer, nil
-		case !unchecked && cache.Reason == api.CachePaused && a.hasNoEvents(ctx): // the command's work is done, and it ends no pause
+		case !unchecked && (cache.Reason == api.CachePaused || lacksOutbox) && a.hasNoEvents(ctx): // the command's own work is done
 			a.step("warning", "%s: %s", cache.Why, cache.Next)
 			answer.Current = true
 			return answer, nil

@@ -3,13 +3,16 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"net"
 	"net/http"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/node/config"
 )
 
@@ -25,6 +28,15 @@ func incidentFindings(ctx context.Context, cfg config.Config) (findings []Findin
 
 	for _, why := range explain.Incidents(caches) {
 		findings = append(findings, Finding{Warned, "running cluster", why.Text})
+	}
+
+	// An account that may read no table is enough for the watch, but not if a cache needs it.
+	for name, source := range cfg.Sources {
+		if x := explain.IncidentOf(caches, string(fsm.ServerSource), name); x != nil && x.Activity == string(incident.ReadingRows) {
+			if _, err := checkSource(ctx, name, source); errors.As(err, new(doubt)) {
+				findings = append(findings, Finding{Failed, "sources." + name, "its caches cannot read their rows with this account"})
+			}
+		}
 	}
 	return findings
 }

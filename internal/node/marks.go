@@ -22,6 +22,7 @@ type jointMarks struct {
 	Capture captureMarks
 
 	ignoresFailingRelay bool
+	needsTable          bool
 }
 
 // Mark returns a mark for the present moment.
@@ -36,7 +37,7 @@ func (m jointMarks) Drained(source string, mark uint64) bool {
 	relayMark := now - uint64(readingsSince)
 
 	// Only a cache that needs the outbox table creates it. If it was dropped, the relay has given those caches a gap.
-	hasNoTable := m.Capture.Serves(source) && m.Relay.Absent(source, relayMark)
+	hasNoTable := !m.needsTable && m.Capture.Serves(source) && m.Relay.Absent(source, relayMark)
 	isIgnored := m.ignoresFailingRelay && m.Relay.Failed(source, relayMark)
 	return (hasNoTable || isIgnored || m.Relay.Drained(source, relayMark)) && m.Capture.Drained(source, uint32(mark))
 }
@@ -45,5 +46,12 @@ func (m jointMarks) Drained(source string, mark uint64) bool {
 // that works. It does not depend on one, so it goes on while the outbox is broken.
 func (m jointMarks) forBinlog() jointMarks {
 	m.ignoresFailingRelay = true
+	return m
+}
+
+// forOutbox returns the marks for the barriers of a cache whose changes come through the outbox table. No change can be reported
+// while that is missing.
+func (m jointMarks) forOutbox() jointMarks {
+	m.needsTable = true
 	return m
 }

@@ -51,6 +51,9 @@ func TestMarks_MissingOutboxTableCountsOnlyWithCapture(t *testing.T) {
 		if got := marks.Drained("main", mark); got != serves {
 			t.Errorf("with capture %t: drained is %t", serves, got)
 		}
+		if marks.forOutbox().Drained("main", mark) {
+			t.Errorf("with capture %t: the barrier of a cache that needs the missing table passes", serves)
+		}
 	}
 }
 

@@ -90,6 +90,11 @@ func (r *readers) BinlogDrained(source string, mark uint64) bool {
 	return r.forBinlog().Drained(source, mark)
 }
 
+// OutboxDrained is Drained for any other cache.
+func (r *readers) OutboxDrained(source string, mark uint64) bool {
+	return r.forOutbox().Drained(source, mark)
+}
+
 // IsRelayFailing reports whether the rows of a source's outbox table cannot be relayed.
 func (r *readers) IsRelayFailing(source string) bool { return r.relays.IsFailing(source) }
 

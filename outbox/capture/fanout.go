@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/incident"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/pause"
@@ -358,6 +359,9 @@ func rowsOf(keys []binlog.Key) (rows []fsm.RowRef) {
 
 // report puts the next step off after a failure, and logs the first one of a series.
 func (f *fanOutWorker) report(err error) {
+	if err == nil || errors.Is(err, mysql.ErrDenied) || errors.Is(err, mysql.ErrUnreachable) {
+		f.task.Incidents.Note(incident.Attempt{Kind: fsm.ServerSource, Server: f.reader.name, Activity: incident.ReadingRows, Cache: f.name}, err)
+	}
 	if err == nil {
 		f.retryAfter = 0
 		return

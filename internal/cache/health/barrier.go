@@ -135,10 +135,6 @@ func (t *Task) childrenUnlogged(f *Facts, b *barrier) *finding {
 
 func (t *Task) fanningOut(f *Facts, fanOut fsm.FanOut) *finding {
 	found := behind(api.CacheEventsPending, "a parent row has changed, and Redis has not received all of its children yet", "quiesce outbox stats")
-	if f.State.Pending(f.Mapping.Name) == 0 {
-		found.why += "; if this lasts, the leader's log says why"
-		found.next = ""
-	}
 	found.brief = t.Blocked(f.Mapping.Name) == "" && f.since(fanOut.At) < stuckAfter
 	return found
 }

@@ -66,7 +66,7 @@ func (r relays) Hurry(string, string) {
 func (r relays) ReadAsOf(string, string, fsm.Mapping) (time.Time, bool) { return r.readAsOf, r.stuck }
 
 func (relays) Mark(string) uint64                  { return 0 }
-func (r relays) Drained(string, uint64) bool       { return !r.unread }
+func (r relays) OutboxDrained(string, uint64) bool { return !r.unread }
 func (r relays) BinlogDrained(string, uint64) bool { return !r.unread }
 func (relays) Nudge(string) bool                   { return true }
 func (*world) Nudge(fsm.ServerKind, string)        {}

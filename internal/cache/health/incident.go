@@ -13,7 +13,7 @@ import (
 func (t *Task) observeIncidents(f *Facts) {
 	// A failure of the cache's own work says nothing once none is left, and no further attempt would clear it.
 	m, busy := f.Mapping, ""
-	if f.State.Pending(m.Name) > 0 || f.Unfinished.ID != 0 {
+	if _, fansOut := f.State.FanOutUpTo(m.Name, f.State.Token()); fansOut || f.State.Pending(m.Name) > 0 || f.Unfinished.ID != 0 {
 		busy = m.Name
 	}
 

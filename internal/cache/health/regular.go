@@ -25,7 +25,7 @@ func (p regularProbe) hasRead(f *Facts, of *mark) (read, stuck bool) {
 	if f.Way.Name == api.WayBinlog {
 		return p.task.Relays.BinlogDrained(of.source, of.number), false
 	}
-	return p.task.Relays.Drained(of.source, of.number), false
+	return p.task.Relays.OutboxDrained(of.source, of.number), false
 }
 
 // barriers tracks how fresh one revision of a cache is: its last passed barriers, and the next one.

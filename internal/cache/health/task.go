@@ -34,7 +34,7 @@ type Parts struct {
 	// Relays is implemented by relay.Task and capture.Task together.
 	Relays interface {
 		Mark(source string) uint64
-		Drained(source string, mark uint64) bool
+		OutboxDrained(source string, mark uint64) bool // waits for a missing outbox table
 		BinlogDrained(source string, mark uint64) bool // does not wait for a broken outbox
 		Nudge(source string) bool
 		Hurry(source, way string)
