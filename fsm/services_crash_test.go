@@ -179,3 +179,50 @@ func TestCanary_OnlyInstanceIsObservedAndMustRun(t *testing.T) {
 	d.pass(RestartWaitDefaultMs)
 	d.want(RolloutFailed, "svc has 0 of 1 instance")
 }
+
+func TestCrashLoop_NeedsInstancesThatDieOneAfterAnother(t *testing.T) {
+	t.Parallel()
+	thrice := func(event func(s *State, i int)) func(*State) {
+		return func(s *State) {
+			for i := range 3 {
+				tick(t, s, 15_000)
+				event(s, i)
+			}
+		}
+	}
+	for _, c := range []struct {
+		name    string
+		isLoop  bool
+		happens func(*State)
+	}{
+		{"a supervisor starts the same name again", true, thrice(func(s *State, i int) { join(t, s, 100*(i+1)) })},
+		{"each start has a new name", true, thrice(func(s *State, i int) {
+			join(t, s, 10+i)
+			lose(t, s, fmt.Sprint("i", 10+i))
+		})},
+		{"each reports its crash", true, thrice(func(s *State, i int) {
+			v := join(t, s, 10+i)
+			must(t, s, FinishInstance{ID: v.ID, Incarnation: v.Incarnation, Left: true, Crash: "exit code 2"})
+		})},
+		{"a machine with three instances is restarted", false, thrice(func(s *State, i int) { join(t, s, 100+i) })},
+		{"three deploys kill an instance during its drain", false, thrice(func(s *State, i int) {
+			must(t, s, DrainInstance{ID: fmt.Sprint("i", 100*i), Intent: IntentRestart, KillInMs: 5000})
+			join(t, s, 100*(i+1))
+		})},
+		{"the service is scaled down", false, thrice(func(s *State, i int) { finish(t, s, fmt.Sprint("i", i)) })},
+		{"one process is cut off three times", false, thrice(func(s *State, i int) {
+			lost, back := fmt.Sprint("i", 100*i), fmt.Sprint("i", 100*(i+1))
+			lose(t, s, lost)
+			must(t, s, RegisterInstance{ID: back, Session: "s" + back, Service: "svc", Name: "pod0", TTLMs: 10_000, Continues: lost, KeepsStart: true})
+		})},
+	} {
+		s := fleet(t, PutService{MaxUnavailable: 1}, 3)
+		c.happens(s)
+		if why, got := s.CrashLoops(s.Now())["svc"]; got != c.isLoop {
+			t.Errorf("%s: got the loop %+v, want one: %t", c.name, why, c.isLoop)
+		}
+		if loops := s.CrashLoops(s.Now() + 2*60_000); len(loops) > 0 {
+			t.Errorf("%s: two minutes later, got %+v, want no loop", c.name, loops)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/reach"
 )
 
@@ -26,6 +28,12 @@ func (s *Server) cluster(ctx context.Context, in *Consistent) (*answer[api.Clust
 	}
 	out.Body.Warnings = slices.Concat(out.Body.Warnings, s.serverWarnings(ctx, out.Body.Nodes))
 	out.Body.Notices = slices.Concat(out.Body.Notices, s.fenceNotices(ctx))
+	blockers := explain.Blockers(s.cfg.Transactions.Transactions(ctx).Transactions)
+	for _, source := range slices.Sorted(maps.Keys(blockers)) {
+		if exchangeOf(ctx).who().rights.Cover(access.Read, source) {
+			out.Body.Blockers = append(out.Body.Blockers, blockers[source]...)
+		}
+	}
 	out.Body.OutdatedTokens = s.outdated.shownTo(exchangeOf(ctx).who())
 	out.Body.FeatureLevel = api.FeatureLevel
 	out.Body.Caller = s.allowance(exchangeOf(ctx).who())

@@ -105,6 +105,7 @@ var (
 	descForced   = prometheus.NewDesc("quiesce_instances_forced_total", "Instances whose drain passed its deadline.", []string{"service"}, nil)
 	descCrashed  = prometheus.NewDesc("quiesce_instances_crashed_total", "Instances that ended although nobody had asked them to stop.", []string{"service"}, nil)
 	descLost     = prometheus.NewDesc("quiesce_instances_lost_total", "Instances whose lease expired before they had left.", []string{"service"}, nil)
+	descLoop     = prometheus.NewDesc("quiesce_service_crash_loop", "1 while the instances of a service die again and again.", []string{"service"}, nil)
 	descPlaces   = prometheus.NewDesc("quiesce_service_instances", "Instances as the budget counts them.", []string{"service", "as"}, nil)
 	descMissing  = prometheus.NewDesc("quiesce_service_instances_missing", "Expected instances that are not available. With min_available and without replicas, only those below that number.", []string{"service"}, nil)
 	descEvents   = prometheus.NewDesc("quiesce_outbox_events", "Events by mapping and state.", []string{"mapping", "state"}, nil)
@@ -120,7 +121,7 @@ var countedTables = [...]string{"nodes", "sessions", "locks", "tickets", "stored
 type stateCollector struct{ s *Server }
 
 func (c stateCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range append([]*prometheus.Desc{descTerm, descIndex, descToken, descRows, descLag, descWindow, descLeader, descInFlight, descConns, descConnsMax, descSize, descBreaker, descEvents, descEventLag, descNeed, descOutcomes, descGrants, descOver, descForced, descCrashed, descLost, descPlaces, descMissing}, reconciliationDescs...) {
+	for _, d := range append([]*prometheus.Desc{descTerm, descIndex, descToken, descRows, descLag, descWindow, descLeader, descInFlight, descConns, descConnsMax, descSize, descBreaker, descEvents, descEventLag, descNeed, descOutcomes, descGrants, descOver, descForced, descCrashed, descLost, descLoop, descPlaces, descMissing}, reconciliationDescs...) {
 		out <- d
 	}
 }
@@ -195,6 +196,10 @@ func (c stateCollector) collectServices(out chan<- prometheus.Metric) {
 		all = append(all, prometheus.MustNewConstMetric(d, kind, v, labels...))
 	}
 	c.s.view(func(v view) {
+		loops := map[string]float64{}
+		for name := range v.CrashLoops(v.now) {
+			loops[name] = 1
+		}
 		v.Services("", func(x fsm.Service) bool {
 			r, _ := v.Record(x.Name)
 			o := v.Occupancy(x.Name)
@@ -203,6 +208,7 @@ func (c stateCollector) collectServices(out chan<- prometheus.Metric) {
 			add(descForced, prometheus.CounterValue, float64(r.Forced), x.Name)
 			add(descCrashed, prometheus.CounterValue, float64(r.Crashes), x.Name)
 			add(descLost, prometheus.CounterValue, float64(r.Lost), x.Name)
+			add(descLoop, prometheus.GaugeValue, loops[x.Name], x.Name)
 			add(descMissing, prometheus.GaugeValue, float64(missing(x, o)), x.Name)
 			for as, n := range map[string]int{"expected": o.Expected, "available": o.Available, "unavailable": o.Unavailable, "queued": o.Queued} {
 				add(descPlaces, prometheus.GaugeValue, float64(n), x.Name, as)

@@ -48,7 +48,7 @@ type Config struct {
 	Relays          Relays
 	Reconciliations Reconciliations
 	Caches          Caches
-	// Transactions is used only on the leader.
+	// Transactions is empty unless this node leads.
 	Transactions Transactions
 	Backups      Backups                // nil: there are no backups
 	Collectors   []prometheus.Collector // additional metrics for /metrics

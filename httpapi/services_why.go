@@ -112,7 +112,12 @@ func (v view) why(about string) (api.Why, *refusal) {
 		return api.Why{}, absent(fsm.CodeInstanceNotFound, subject, 0)
 	case "service":
 		if x, ok := v.Service(subject); ok {
-			return v.whyOf(v.WhyService(x)), nil
+			why := v.WhyService(x)
+			if loop, isDying := v.CrashLoops(v.now)[subject]; isDying {
+				loop.Children = append(loop.Children, why)
+				why = loop
+			}
+			return v.whyOf(why), nil
 		}
 		return api.Why{}, absent(fsm.CodeServiceNotFound, subject, 0)
 	case "rollout":

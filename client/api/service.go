@@ -65,6 +65,7 @@ type Service struct {
 	Queued      int            `json:"queued"`
 	Live        map[string]int `json:"live" doc:"Live instances by state"`
 	Releases    map[string]int `json:"releases,omitempty" doc:"Live instances by the release that they report"`
+	CrashLoop   bool           `json:"crash_loop,omitempty" doc:"Its instances die again and again, with or without a report"`
 	Drains      DrainRecord    `json:"drains"`
 	Index       uint64         `json:"index" doc:"Revision of its last change"`
 }

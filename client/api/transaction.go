@@ -27,6 +27,7 @@ type Transaction struct {
 	InstanceName string    `json:"instance_name,omitempty"`
 	Killed       bool      `json:"killed,omitempty" doc:"The leader has killed its connection and waits for the rollback"`
 	Verdict      string    `json:"verdict" doc:"Decision of the kill policy, with the reason"`
+	Waiters      int       `json:"waiters,omitempty" doc:"Sessions that probably wait for its locks"`
 }
 
 // TransactionSource describes the observation of one source.

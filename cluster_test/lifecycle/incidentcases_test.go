@@ -1,12 +1,15 @@
 package lifecycle
 
 import (
+	"fmt"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -179,6 +182,120 @@ func alterWaitsForATransaction(s *scene) string {
 	if err := <-altered; err != nil {
 		s.t.Fatal(err)
 	}
+	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
+	return reported
+}
+
+// expectEverywhere requires that why, the page, the webhook and the metric of an alert rule all report a trouble.
+func (s *scene) expectEverywhere(notices func() string, series string, says ...string) (why string) {
+	s.t.Helper()
+	why = s.awaitText("why", s.printing("why"), says...)
+	s.quiesce("why --check", exitDifferent)
+	s.quiesce("status --check", 0) // rolling restarts depend on it
+	s.awaitText("the page", s.fetching("/ui/"), says...)
+	s.awaitText("the webhook", notices, says...)
+	s.awaitText("the metrics", s.fetching("/metrics"), series)
+	return why
+}
+
+func transactionsBlockOthers(s *scene) string {
+	notices := s.beginWithWebhook(s.way, nil, func(o *harness.Options) {
+		o.Settings["sources"] = fmt.Sprintf("{main: {dsn: %q, binlog: {dsn: %q}, watch: {threshold: 2s}}}", o.MySQL, o.Binlog)
+		o.MySQL = "" // or the harness would write the source
+	})
+	begin := func(statement string) (connection string) {
+		db := services.Open(s.t, s.dsn("app"))
+		connection = services.Value[string](s.t, db, "SELECT CONNECTION_ID()")
+		services.ExecAll(s.t, db, "BEGIN", s.named(statement)) // its pool keeps the connection
+		s.awaitText("the long transactions", s.printing("transaction ls"), "main."+connection+".")
+		return connection
+	}
+	wait := func(statement string) <-chan error {
+		db, done := admin(s.t, s.pair), make(chan error, 1)
+		go func() {
+			_, err := db.Exec(s.named(statement))
+			done <- err
+		}()
+		return done
+	}
+	s.exec("SET GLOBAL innodb_lock_wait_timeout = 600", "CREATE TABLE plain (id INT PRIMARY KEY, n INT)", "INSERT INTO plain VALUES (1, 1)")
+
+	backup := begin("SELECT * FROM plain")
+	holder := begin("UPDATE @ SET price = 11 WHERE id = 1")
+	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
+
+	written := wait("UPDATE @ SET price = 12 WHERE id = 1")
+	why := s.expectEverywhere(notices, `quiesce_transactions_waiters{source="main"} 1`, "blocks 1 session", "connection "+holder+",")
+	if strings.Contains(why, "connection "+backup+",") {
+		s.t.Errorf("why blames a transaction that has locked no row:\n%s", why)
+	}
+	s.run(s.t, "QUIESCE_TOKEN="+s.newToken("monitor 'read:*'")+" quiesce why --check").Want(s.t, exitDifferent, "connection "+holder+",")
+	if out := s.run(s.t, "QUIESCE_TOKEN="+s.newToken("team read:@")+" quiesce why").Output; strings.Contains(out, "transaction kill") {
+		s.t.Errorf("a token for one cache sees the transactions of its source:\n%s", out)
+	}
+
+	privilege := "CONNECTION_ADMIN"
+	if s.isMariaDB() {
+		privilege = "CONNECTION ADMIN"
+	}
+	s.exec("GRANT " + privilege + " ON *.* TO quiesce_read")
+	s.run(s.t, regexp.MustCompile(`quiesce transaction kill .*`).FindString(why)).Want(s.t, 0)
+	if err := <-written; err != nil {
+		s.t.Fatal(err)
+	}
+	s.awaitText("the webhook", notices, "Resolved: A transaction")
+	if plan := s.quiesce("cache add plain --dry-run", 0); strings.Contains(plan, "CONNECTION") {
+		s.t.Errorf("a plan warns of the privilege that transaction kill advises:\n%s", plan)
+	}
+
+	altered := wait("ALTER TABLE plain ADD note TEXT")
+	s.expectEverywhere(notices, `quiesce_transactions_waiters{source="main"} `, "connection "+backup+",")
+	s.exec("KILL " + backup)
+	if err := <-altered; err != nil {
+		s.t.Fatal(err)
+	}
+	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
+	return reported
+}
+
+func programKeepsDying(s *scene) string {
+	notices := s.beginWithWebhook(s.way, nil)
+	start := func(deaths int) *harness.Process {
+		process := s.cluster.Shell().Start(s.t, "exec quiesce run --service web --name w1 -- sleep 600")
+		s.awaitText("the metrics", s.fetching("/metrics"), fmt.Sprintf(`quiesce_instances_lost_total{service="web"} %d`, deaths))
+		s.awaitText("the instances", s.printing("instance ls"), "ready")
+		return process
+	}
+
+	process := start(0)
+	for deaths := 1; deaths <= 3; deaths++ {
+		if err := process.Signal(syscall.SIGKILL); err != nil {
+			s.t.Fatal(err)
+		}
+		process = start(deaths)
+		if deaths == 1 { // as when its machine is restarted
+			s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
+		}
+	}
+
+	s.expectEverywhere(notices, `quiesce_service_crash_loop{service="web"} 1`, "died 3 times in a row")
+	s.eventually("the loop to end", func() bool { return s.try("why --check").Code == 0 })
+	s.awaitText("the webhook", notices, "Resolved: Instances of web")
+	return reported
+}
+
+func parentChangesWithoutSelect(s *scene) string {
+	s.moveToWorld(newWorld(s.t, s.way, 1))
+	s.exec("CREATE TABLE users (id INT PRIMARY KEY, name TEXT)", "INSERT INTO users VALUES (1, 'ann')",
+		"CREATE TABLE @ (id INT PRIMARY KEY, author_id INT, INDEX (author_id))", "INSERT INTO @ VALUES (1, 1)")
+	s.quiesce("cache add @ --parent users:author_id", 0)
+	s.added = true
+
+	fix := revokeSelect(s)
+	s.exec("UPDATE users SET name = 'bea'")
+	s.awaitText("why", s.printing("why"), "denies the account a privilege")
+	s.awaitText("check", s.checkNode, "its caches cannot read their rows")
+	fix()
 	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 	return reported
 }

@@ -44,6 +44,9 @@ func incidentCases() (all []trial) {
 	return append(all,
 		trial{name: "incident: an access token is refused", way: api.WayBinlog, own: true, play: refusedToken},
 		trial{name: "incident: an ALTER waits for a transaction", way: api.WayBinlog, own: true, play: alterWaitsForATransaction},
+		trial{name: "incident: transactions block a writer and an ALTER", way: api.WayBinlog, own: true, play: transactionsBlockOthers},
+		trial{name: "incident: a program keeps dying", way: api.WayBinlog, own: true, play: programKeepsDying},
+		trial{name: "incident: SELECT is revoked, and a parent changes", way: api.WayBinlog, own: true, play: parentChangesWithoutSelect},
 		trial{name: "incident: a service is frozen", way: api.WayBinlog, own: true, play: frozenService},
 		trial{name: "incident: one server of a Redis Cluster fails", way: api.WayBinlog, own: true, play: oneServerOfARedisClusterFails},
 		trial{name: "incident: Redis behind Sentinel has too many connections", way: api.WayBinlog, own: true, play: primaryBehindSentinelHasTooManyConnections},
@@ -110,7 +113,7 @@ func (c incident) play(s *scene) string {
 }
 
 // beginWithWebhook starts a node with three caches. The returned function has all notices so far.
-func (s *scene) beginWithWebhook(way string, before func(*scene)) (notices func() string) {
+func (s *scene) beginWithWebhook(way string, before func(*scene), changes ...func(*harness.Options)) (notices func() string) {
 	var mu sync.Mutex
 	var received strings.Builder
 	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -121,7 +124,10 @@ func (s *scene) beginWithWebhook(way string, before func(*scene)) (notices func(
 	s.t.Cleanup(hook.Close)
 
 	s.moveToWorld(newWorld(s.t, way, 1, func(o *harness.Options) {
-		o.Settings["webhooks"] = fmt.Sprintf("[{url: %q, lag: 1s, kinds: [cache]}]", hook.URL)
+		o.Settings["webhooks"] = fmt.Sprintf("[{url: %q, lag: 1s, kinds: [cache, crash_loop, blocking_transaction]}]", hook.URL)
+		for _, change := range changes {
+			change(o)
+		}
 	}))
 	if before != nil {
 		before(s)

@@ -62,6 +62,19 @@ groups:
         annotations:
           summary: "Instances of {{ $labels.service }} are missing: {{ $value }}."
           runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceinstancesaremissing
+      - alert: QuiesceInstancesKeepDying
+        expr: max by (cluster, service) (quiesce_service_crash_loop) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Instances of {{ $labels.service }} die again and again."
+          runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceinstanceskeepdying
+      - alert: QuiesceTransactionBlocksOthers
+        expr: max by (cluster, source) (quiesce_transactions_waiters) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Sessions wait for a long transaction in {{ $labels.source }}: {{ $value }}."
+          runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiescetransactionblocksothers
       - alert: QuiesceCacheIsBehind
         expr: |
           max by (cluster, mapping) (quiesce_cache_current_age_seconds) > 60

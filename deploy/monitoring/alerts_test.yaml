@@ -172,3 +172,33 @@ tests:
             exp_annotations:
               summary: "Cache orders differs from its table, or nothing shows that it is right."
               runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiescecachemaybewrong
+  - name: a machine is restarted once, and later a program keeps panicking until it is fixed
+    interval: 1m
+    input_series:
+      - {series: 'quiesce_instances_lost_total{job="quiesce",cluster="a",instance="n1",service="web"}', values: '0 8x8 11+3x4 23x5'}
+      - {series: 'quiesce_service_crash_loop{job="quiesce",cluster="a",instance="n1",service="web"}', values: '0x9 1x4 0x5'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: QuiesceInstancesKeepDying}
+      - eval_time: 12m
+        alertname: QuiesceInstancesKeepDying
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, service: web}
+            exp_annotations:
+              summary: "Instances of web die again and again."
+              runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceinstanceskeepdying
+      - {eval_time: 16m, alertname: QuiesceInstancesKeepDying}
+  - name: a backup runs all the time, and for some minutes another transaction has waiters
+    interval: 1m
+    input_series:
+      - {series: 'quiesce_transactions_long{job="quiesce",cluster="a",instance="n1",source="main"}', values: '1x9 2x4 1x5'}
+      - {series: 'quiesce_transactions_waiters{job="quiesce",cluster="a",instance="n1",source="main"}', values: '0x9 7x4 0x5'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: QuiesceTransactionBlocksOthers}
+      - eval_time: 12m
+        alertname: QuiesceTransactionBlocksOthers
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, source: main}
+            exp_annotations:
+              summary: "Sessions wait for a long transaction in main: 7."
+              runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiescetransactionblocksothers
+      - {eval_time: 16m, alertname: QuiesceTransactionBlocksOthers}

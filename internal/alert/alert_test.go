@@ -33,6 +33,14 @@ const patience = 30 * time.Second
 type memory struct {
 	*solo.Log
 	caches atomic.Pointer[[]api.Cache]
+	long   atomic.Pointer[[]api.Transaction]
+}
+
+func (m *memory) transactions(context.Context) (all api.Transactions) {
+	if long := m.long.Load(); long != nil {
+		all.Transactions = *long
+	}
+	return all
 }
 
 func (m *memory) Status(string) []api.Cache {
@@ -126,7 +134,7 @@ func start(t *testing.T, m *memory, hooks ...Hook) {
 	t.Helper()
 	cfg := Default(hooks...)
 	cfg.Every, cfg.Repeat, cfg.RetryMin, cfg.RetryMax = 5*time.Millisecond, 20*time.Millisecond, 5*time.Millisecond, 20*time.Millisecond
-	task, err := New(cfg, m, m, "n1", slog.New(slog.DiscardHandler))
+	task, err := New(cfg, m, m, m.transactions, "n1", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -15,6 +16,8 @@ type Notice struct {
 	Kind           Kind           `json:"kind"`
 	State          State          `json:"state"`
 	Mapping        string         `json:"mapping"`
+	Service        string         `json:"service,omitempty"` // only with CrashLoop
+	Source         string         `json:"source,omitempty"`  // only with Blocker
 	Cluster        string         `json:"cluster"`
 	Node           string         `json:"node"` // that sends the notice
 	At             time.Time      `json:"at"`   // wall clock of that node
@@ -28,6 +31,8 @@ type Notice struct {
 	Text           string         `json:"text,omitempty"` // the same as a sentence
 
 	Incident *api.Incident `json:"incident,omitempty"` // the failure of a server that holds the cache up
+
+	why api.Why // the words of a notice that concerns no cache
 }
 
 // State is the state of a condition.
@@ -40,9 +45,11 @@ const (
 
 // subject identifies a condition.
 type subject struct {
-	kind    Kind
-	mapping string
+	kind Kind
+	name string // of a mapping, a service or a source
 }
+
+func (n Notice) subject() subject { return subject{n.Kind, cmp.Or(n.Mapping, n.Service, n.Source)} }
 
 // conditions returns the conditions that hold for each mapping. lag is the shortest lag that any hook reports. now is
 // the cluster time: that of the state stands still while nothing is logged.
@@ -79,6 +86,9 @@ func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice 
 		}
 		return true
 	})
+	for service, loop := range s.CrashLoops(now) {
+		found[subject{CrashLoop, service}] = Notice{Kind: CrashLoop, State: Firing, Service: service, why: api.Why{Text: loop.Text}}
+	}
 	return found
 }
 

@@ -18,10 +18,13 @@ const (
 	Divergence       Kind = "divergence"           // its last reconciliation found confirmed differences, or keys without a row
 	AwaitingApproval Kind = "awaiting_approval"    // a reconciliation awaits approval
 	Cache            Kind = "cache"                // its status has not been "in step" for longer than Hook.Lag, whatever the reason
+
+	CrashLoop Kind = "crash_loop"           // the instances of a service die again and again
+	Blocker   Kind = "blocking_transaction" // sessions wait for a long transaction of a source
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{DeadLetter, Lag, Need, Divergence, AwaitingApproval, Cache}
+var Kinds = []Kind{DeadLetter, Lag, Need, Divergence, AwaitingApproval, Cache, CrashLoop, Blocker}
 
 // HooksMax is the largest number of hooks.
 const HooksMax = 16

@@ -1,10 +1,11 @@
-// Package alert sends webhooks when the cache of a mapping needs attention.
+// Package alert sends webhooks when a cache, a service or a source needs attention.
 //
 // # Purpose
 //
 // A [Task] runs on the leader. At intervals it checks for each mapping which conditions hold: it has dead letters, its
 // events wait for too long, its cache needs reconciliation, its last reconciliation found differences, a
-// reconciliation awaits approval, or the status of its cache is not "in step". When a condition begins, grows or ends,
+// reconciliation awaits approval, or the status of its cache is not "in step". It also reports crash loops and
+// transactions that block others. When a condition begins, grows or ends,
 // each [Hook] for its kind gets a [Notice], a small JSON document, by POST, or the same in the [Format] of Alertmanager
 // or Slack.
 //
@@ -32,7 +33,7 @@
 // # Failure
 //
 // A new leader does not know what was reported. It reports every present condition, so receivers get some notices
-// twice; kind and mapping identify them. If a condition ends while the leader changes, its end is not reported.
+// twice; the kind and the mapping, service or source identify them. If a condition ends while the leader changes, its end is not reported.
 //
 // # Limits
 //

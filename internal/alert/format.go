@@ -2,6 +2,7 @@ package alert
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -50,14 +51,17 @@ type postableAlert struct {
 }
 
 var alertNames = map[Kind]string{DeadLetter: "QuiesceDeadLetter", Lag: "QuiesceLag", Need: "QuiesceNeedsReconciliation",
-	Divergence: "QuiesceDivergence", AwaitingApproval: "QuiesceAwaitingApproval", Cache: "QuiesceCache"}
+	Divergence: "QuiesceDivergence", AwaitingApproval: "QuiesceAwaitingApproval", Cache: "QuiesceCache",
+	CrashLoop: "QuiesceCrashLoop", Blocker: "QuiesceBlockingTransaction"}
 
 func alertOf(n Notice, valid time.Duration) postableAlert {
 	a := postableAlert{
-		Labels:      map[string]string{"alertname": alertNames[n.Kind], "severity": "warning", "cluster_id": n.Cluster, "mapping": n.Mapping},
+		Labels: map[string]string{"alertname": alertNames[n.Kind], "severity": "warning", "cluster_id": n.Cluster, "mapping": n.Mapping,
+			"service": n.Service, "source": n.Source},
 		Annotations: map[string]string{"summary": n.Text},
 		EndsAt:      n.At,
 	}
+	maps.DeleteFunc(a.Labels, func(_, value string) bool { return value == "" })
 	if n.State == Firing {
 		a.EndsAt = n.At.Add(valid)
 	}
@@ -68,6 +72,14 @@ func alertOf(n Notice, valid time.Duration) postableAlert {
 func (n Notice) sentence() string {
 	var what, next string
 	switch n.Kind {
+	case CrashLoop, Blocker:
+		if n.State == Resolved {
+			return "Resolved: " + n.why.Text
+		}
+		if n.why.Next != "" {
+			return n.why.Text + " See: quiesce transaction ls. Next: " + n.why.Next
+		}
+		return n.why.Text + " See: quiesce why " + n.Service
 	case DeadLetter:
 		what, next = fmt.Sprintf("has dead letters (%d)", n.Count), "quiesce outbox dead ls"
 	case Lag:

@@ -23,7 +23,7 @@ func (l *lingering) keep(s *fsm.State, found map[subject]Notice) {
 		if _, holds := found[about]; holds || about.kind != Divergence {
 			continue
 		}
-		m, exists := s.Mapping(about.mapping)
+		m, exists := s.Mapping(about.name)
 		hasOrphans := m.Compared != nil && m.Compared.OrphansLeft > 0
 		if exists && (hasOrphans || health.IsInDoubt(s, m)) {
 			found[about] = notice

@@ -9,7 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/leader"
 )
 
@@ -18,17 +20,21 @@ type Task struct {
 	cfg    Config
 	log    leader.Log
 	caches Caches
+	watch  Transactions
 	node   string
 	logger *slog.Logger
 	client *http.Client
 }
 
+// Transactions returns the long transactions that the leader sees.
+type Transactions func(context.Context) api.Transactions
+
 // New checks the configuration; the error wraps [ErrConfig].
-func New(cfg Config, log leader.Log, caches Caches, node string, logger *slog.Logger) (*Task, error) {
+func New(cfg Config, log leader.Log, caches Caches, watch Transactions, node string, logger *slog.Logger) (*Task, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Task{cfg: cfg, log: log, caches: caches, node: node, logger: logger, client: &http.Client{
+	return &Task{cfg: cfg, log: log, caches: caches, watch: watch, node: node, logger: logger, client: &http.Client{
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 1, IdleConnTimeout: time.Minute, DisableCompression: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
@@ -64,6 +70,9 @@ func (t *Task) Run(ctx context.Context) error {
 			earlier.keep(s, now)
 		})
 		wrong = wrong.observe(t.caches.Status(""), now)
+		for source, blockers := range explain.Blockers(t.watch(ctx).Transactions) {
+			now[subject{Blocker, source}] = Notice{Kind: Blocker, State: Firing, Source: source, why: blockers[0]}
+		}
 		for _, teller := range tellers {
 			teller.hear(maps.Clone(now))
 		}

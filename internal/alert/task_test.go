@@ -3,9 +3,11 @@ package alert
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 )
 
@@ -18,7 +20,7 @@ func TestTask_LagGrowsWhileNothingIsLogged(t *testing.T) {
 	t.Parallel()
 	m, r := newMemory(t), newReceiver(t, "")
 	m.Must(t, fsm.EnqueueEvents{Events: []fsm.RowRef{row(1)}})
-	task, err := New(Default(Hook{URL: r.URL}), idle{m}, m, "n1", slog.New(slog.DiscardHandler))
+	task, err := New(Default(Hook{URL: r.URL}), idle{m}, m, m.transactions, "n1", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,5 +31,22 @@ func TestTask_LagGrowsWhileNothingIsLogged(t *testing.T) {
 	running.Go(func() { _ = task.Run(ctx) }) // it returns only nil
 	if n := r.await(t, 1); n.Kind != Lag || n.LagMs < 120_000 {
 		t.Errorf("got %+v, want an alert for a lag of at least 2 minutes", n)
+	}
+}
+
+func TestTask_TellsOfATransactionOnlyWhileOthersWaitForIt(t *testing.T) {
+	t.Parallel()
+	m, r := newMemory(t), newReceiver(t, "")
+	backup := api.Transaction{ID: "shop.6.1", Source: "shop", Thread: 6}
+	m.long.Store(&[]api.Transaction{backup, {ID: "main.7.2", Source: "main", Thread: 7, Waiters: 2, Statement: "UPDATE salaries"}})
+	start(t, m, Hook{URL: r.URL})
+
+	n := r.await(t, 1)
+	if n.Kind != Blocker || n.Source != "main" || !strings.Contains(n.Text, "transaction kill main.7.2") || strings.Contains(n.Text, "salaries") {
+		t.Errorf("got %+v, want a notice for main with the command, and without the statement", n)
+	}
+	m.long.Store(&[]api.Transaction{backup})
+	if n := r.await(t, 2); n.State != Resolved || n.Source != "main" {
+		t.Errorf("got %+v, want the end of the notice for main", n)
 	}
 }

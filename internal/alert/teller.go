@@ -131,7 +131,7 @@ func (t *teller) tell(ctx context.Context, news []Notice) bool {
 			return false
 		}
 		t.said = false
-		if s := (subject{n.Kind, n.Mapping}); n.State == Resolved {
+		if s := n.subject(); n.State == Resolved {
 			delete(t.told, s)
 		} else {
 			t.told[s] = t.told[s].with(n)

@@ -49,7 +49,8 @@ type Transaction struct {
 	StartedAt    int64  // Unix seconds of the server's clock
 	State        string // RUNNING, LOCK WAIT, ROLLING BACK or COMMITTING
 	Age          time.Duration
-	RowsModified uint64 // during a rollback: rows that are left
+	Waited       time.Duration // for its present row lock; 0 if it waits for none
+	RowsModified uint64        // during a rollback: rows that are left
 	RowsLocked   uint64
 	Statement    string // from Scrub; only if the transaction is old enough, see [TransactionReader.Read]
 }
@@ -59,8 +60,11 @@ func (t Transaction) Same(other Transaction) bool {
 	return t.Trx == other.Trx && t.Thread == other.Thread && t.StartedAt == other.StartedAt
 }
 
-// StateRollingBack is the state of a transaction that is being rolled back.
-const StateRollingBack = "ROLLING BACK"
+// States of a transaction.
+const (
+	StateLockWait    = "LOCK WAIT"
+	StateRollingBack = "ROLLING BACK"
+)
 
 // Process is a connection in the process list.
 type Process struct {
@@ -87,6 +91,10 @@ type Reading struct {
 	Uptime       time.Duration // of the server, in whole seconds
 	Transactions []Transaction // oldest first, at most TransactionsMax
 	Whole        bool          // false if there are more
+
+	// TableWaits has, by connection, how long a statement has waited for a table. It is nil unless a transaction is old enough, see
+	// [TransactionReader.Read].
+	TableWaits map[uint64]time.Duration
 }
 
 // TransactionReader reads the open transactions of one server, and can kill them. It has one connection, and belongs to
@@ -268,7 +276,33 @@ func (r *TransactionReader) read(ctx context.Context, statementsFrom time.Durati
 	if err := r.connect(ctx); err != nil {
 		return Reading{}, err
 	}
-	return r.rows(ctx, statementsFrom)
+
+	reading, err := r.rows(ctx, statementsFrom)
+	if err == nil && len(reading.Transactions) > 0 && reading.Transactions[0].Age >= statementsFrom {
+		reading.TableWaits, err = r.tableWaits(ctx)
+	}
+	return reading, err
+}
+
+// tableWaits finds the waits that INNODB_TRX does not show.
+func (r *TransactionReader) tableWaits(ctx context.Context) (map[uint64]time.Duration, error) {
+	rows, err := r.conn.QueryContext(ctx, "SELECT ID, TIME FROM information_schema.PROCESSLIST "+
+		"WHERE STATE LIKE 'Waiting for % metadata lock' OR STATE = 'Waiting for table flush'")
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+
+	waits := map[uint64]time.Duration{}
+	for rows.Next() {
+		var thread uint64
+		var elapsed sql.NullInt64
+		if err := rows.Scan(&thread, &elapsed); err != nil {
+			return nil, err
+		}
+		waits[thread] = seconds(elapsed.Int64)
+	}
+	return waits, rows.Err()
 }
 
 // prove returns a reading that is certainly newer than the call of begins: it contains a transaction that prove has begun for
@@ -304,7 +338,7 @@ const never = 1_000_000 * time.Hour
 
 // selectTransactions follows the number of the reading. It leaves out each [Snapshot], which holds no lock and ends by itself.
 const selectTransactions = "UNIX_TIMESTAMP(), trx_id, trx_mysql_thread_id, UNIX_TIMESTAMP(trx_started), trx_state, trx_rows_modified, trx_rows_locked," +
-	" IF(trx_started <= NOW() - INTERVAL ? SECOND OR trx_mysql_thread_id = CONNECTION_ID(), trx_query, NULL) FROM information_schema.INNODB_TRX" +
+	" UNIX_TIMESTAMP(trx_wait_started), IF(trx_started <= NOW() - INTERVAL ? SECOND OR trx_mysql_thread_id = CONNECTION_ID(), trx_query, NULL) FROM information_schema.INNODB_TRX" +
 	" WHERE NOT (trx_is_read_only AND IS_USED_LOCK(CONCAT('" + snapshotLock + "', trx_mysql_thread_id)) <=> trx_mysql_thread_id)" +
 	" ORDER BY trx_started LIMIT ?"
 
@@ -342,8 +376,12 @@ func (r *TransactionReader) rows(ctx context.Context, statementsFrom time.Durati
 
 func scanTransaction(rows *sql.Rows) (t Transaction, unscrubbed string, err error) {
 	var proof, now int64
+	var waitsSince sql.NullInt64
 	var statement sql.NullString
-	err = rows.Scan(&proof, &now, &t.Trx, &t.Thread, &t.StartedAt, &t.State, &t.RowsModified, &t.RowsLocked, &statement)
+	err = rows.Scan(&proof, &now, &t.Trx, &t.Thread, &t.StartedAt, &t.State, &t.RowsModified, &t.RowsLocked, &waitsSince, &statement)
+	if t.State == StateLockWait && waitsSince.Int64 > 0 {
+		t.Waited = seconds(now - waitsSince.Int64)
+	}
 	t.Age = seconds(now - t.StartedAt)
 	t.Statement = Scrub(statement.String)
 	return t, statement.String, err

@@ -146,7 +146,10 @@ func (p *present) KillTransaction(ctx context.Context, id, reason string) (api.K
 }
 
 func (p *present) Transactions(ctx context.Context) api.Transactions {
-	return p.Load().transactions.Transactions(ctx)
+	if w := p.Load(); w.opened.Load() { // the cluster's status is served while this node starts
+		return w.transactions.Transactions(ctx)
+	}
+	return api.Transactions{}
 }
 
 func (p *present) Breakers() []api.Breaker                  { return p.Load().outbox.Breakers() }

@@ -46,7 +46,7 @@ func (v transactionsView) Transactions(context.Context) api.Transactions {
 		out.Transactions = append(out.Transactions, api.Transaction{
 			ID: t.ID, Source: t.Source, Thread: t.Thread, Trx: t.Trx, State: t.State, User: t.User, Host: t.Host, Command: t.Command,
 			StartedAt: time.Unix(t.StartedAt, 0).UTC(), AgeMs: uint64(t.Age.Milliseconds()), RowsModified: t.RowsModified, RowsLocked: t.RowsLocked,
-			Statement: t.Statement, Instance: t.Instance, InstanceName: t.InstanceName, Killed: t.Killed, Verdict: t.Verdict,
+			Statement: t.Statement, Instance: t.Instance, InstanceName: t.InstanceName, Killed: t.Killed, Verdict: t.Verdict, Waiters: t.Waiters,
 		})
 	}
 	for _, s := range status.Sources {
@@ -74,6 +74,7 @@ func (v transactionsView) KillTransaction(ctx context.Context, id, reason string
 
 var (
 	descLong    = prometheus.NewDesc("quiesce_transactions_long", "Transactions open for longer than the threshold, as the leader sees them.", []string{"source"}, nil)
+	descWaiters = prometheus.NewDesc("quiesce_transactions_waiters", "Sessions that wait for the long transaction with the most waiters.", []string{"source"}, nil)
 	descOldest  = prometheus.NewDesc("quiesce_transactions_oldest_seconds", "Age of the oldest open transaction, as the leader sees it.", []string{"source"}, nil)
 	descKilled  = prometheus.NewDesc("quiesce_transactions_killed_total", "Connections that this node has ended.", []string{"source"}, nil)
 	descMissing = prometheus.NewDesc("quiesce_transactions_missing_privileges", "Privileges that the account of the watch lacks.", []string{"source"}, nil)
@@ -85,7 +86,7 @@ type transactionsCollector struct{ task *reaper.Task }
 
 // Describe implements prometheus.Collector.
 func (c transactionsCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descLong, descOldest, descKilled, descMissing, descWatched} {
+	for _, d := range []*prometheus.Desc{descLong, descWaiters, descOldest, descKilled, descMissing, descWatched} {
 		out <- d
 	}
 }
@@ -95,12 +96,19 @@ func (c transactionsCollector) Collect(out chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, value float64, source string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, source)
 	}
-	for _, s := range c.task.Status().Sources {
+	status := c.task.Status()
+	waiters := map[string]int{}
+	for _, t := range status.Transactions {
+		waiters[t.Source] = max(waiters[t.Source], t.Waiters)
+	}
+
+	for _, s := range status.Sources {
 		watched := 0.0
 		if s.Watched {
 			watched = 1
 		}
 		gauge(descLong, float64(s.Long), s.Source)
+		gauge(descWaiters, float64(waiters[s.Source]), s.Source)
 		gauge(descOldest, s.Oldest.Seconds(), s.Source)
 		gauge(descMissing, float64(len(s.Missing)), s.Source)
 		gauge(descWatched, watched, s.Source)

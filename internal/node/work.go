@@ -266,7 +266,7 @@ func (w *wiring) openHealth() {
 
 func (w *wiring) openAlerts() (err error) {
 	cfg := w.servers.cfg
-	w.alerts, err = alert.New(cfg.Alerts(), w.log, w.caches, cfg.NodeID, w.logger)
+	w.alerts, err = alert.New(cfg.Alerts(), w.log, w.caches, transactionsView{w.reaper}.Transactions, cfg.NodeID, w.logger)
 	return err
 }
 

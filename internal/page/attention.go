@@ -158,6 +158,7 @@ func (c *concerns) addAlike(group []api.Cache) {
 		for _, cache := range group {
 			why := c.add(bad, "cache", "name", cache.Name)
 			nameDeadRow(c.r, cache, why)
+			addStep(cache, why)
 			if why != nil && cache.Reason == api.CacheAwaitsApproval {
 				c.asking = append(c.asking, cache.Name)
 			}
@@ -165,7 +166,21 @@ func (c *concerns) addAlike(group []api.Cache) {
 		return
 	}
 	if why := c.add(bad, "cache", "name", group[0].Name); why != nil {
+		addStep(group[0], why)
 		why.Text += fmt.Sprintf(" The same is true of %d other caches, such as %s and %s.", len(group)-1, group[1].Name, group[2].Name)
+	}
+}
+
+// addStep gives a step to the explanation of a cache whose status has neither a command nor advice in its sentence. why may be nil.
+func addStep(cache api.Cache, why *api.Why) {
+	if why == nil || why.Next != "" {
+		return
+	}
+	switch cache.Reason {
+	case api.CacheTableUnchecked, api.CacheWayBroken, api.CacheSourceSilent, api.CacheTargetSilent, api.CacheChangesUnread:
+		why.Next = "Try the leader's settings on its machine: quiesce-node check --config FILE"
+	case api.CacheCatchingUp, api.CacheNeedsRepair, api.CacheKeysDiffer, api.CacheChangesMissed, api.CacheRepairPostponed:
+		why.Next = "The leader is working on it. To wait for that: quiesce cache wait " + cache.Name
 	}
 }
 
@@ -209,7 +224,7 @@ func (c *concerns) addServices() {
 			whole++
 		}
 		justCrashed := s.Drains.Crashes > 0 && s.Drains.LastCrashAgeMs < crashShownForMs
-		if justCrashed || (s.Unavailable > 0 && !rolling[s.Name]) {
+		if s.CrashLoop || justCrashed || (s.Unavailable > 0 && !rolling[s.Name]) {
 			c.add(s.Available == 0, "service", "name", s.Name)
 		}
 	}

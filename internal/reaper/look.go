@@ -33,6 +33,8 @@ type tracked struct {
 	claimed   bool
 	atLoss    mysql.Transaction // as it was in the first reading after its instance was lost; zero if that did not have it
 	activity  activity
+	waiters   int
+	waitersAt time.Time // when they were counted
 
 	verdict verdict
 	ended   time.Time // when its connection was killed; zero if it was not
@@ -56,7 +58,9 @@ func (w *watcher) take(ctx context.Context, reading mysql.Reading, instances []f
 	if err := w.lookUp(ctx); err != nil {
 		return err
 	}
-	for _, t := range w.tracked {
+	waiters := waitersOf(reading, w.watch.Threshold)
+	for k, t := range w.tracked {
+		t.noteWaiters(waiters[k])
 		t.verdict = w.judge(t, reading, now)
 	}
 	w.tellLong()

@@ -18,6 +18,7 @@ type Transaction struct {
 	Instance, InstanceName string
 	Killed                 bool
 	Verdict                string
+	Waiters                int // sessions that probably wait for its locks
 }
 
 // SourceStatus describes the observation of one source.
@@ -88,7 +89,7 @@ func (w *watcher) publish(reading mysql.Reading) {
 		}
 		if len(shown) < shownMax {
 			shown = append(shown, Transaction{ID: TransactionID(w.name, t.Thread, t.Trx, t.StartedAt), Source: w.name, Transaction: t.Transaction, Process: t.Process,
-				Instance: t.claim.instance, InstanceName: t.claim.name, Killed: !t.ended.IsZero(), Verdict: t.verdict.why})
+				Instance: t.claim.instance, InstanceName: t.claim.name, Killed: !t.ended.IsZero(), Verdict: t.verdict.why, Waiters: t.waiters})
 		}
 	}
 	var oldest time.Duration
