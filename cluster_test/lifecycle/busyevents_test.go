@@ -96,6 +96,7 @@ func (s *scene) resumeDuring(command func()) {
 // playBusyTables plays rounds in which each table has one event. In one round of five, the node is down meanwhile.
 func playBusyTables(t *testing.T, steps int) {
 	w := newWorld(t, api.WayBinlog, 1, withNodesOf(t))
+	w.cluster.WatchBarriers(t)
 	all := []*busyTable{
 		newBusyTable(newScene(t, w, "adopted1"), true, false),
 		newBusyTable(newScene(t, w, "adopted2"), true, false),

@@ -91,6 +91,7 @@ func playEvents(t *testing.T, way string, r *rand.Rand, steps int) {
 	if *lowerCase {
 		w.keepLowerCase()
 	}
+	w.cluster.WatchBarriers(t)
 	var all []*subject
 	for _, x := range randomShapes(way) {
 		s := &subject{scene: newScene(t, w, x.name), shape: x}
@@ -133,7 +134,11 @@ func operateTables(t *testing.T, way string, steps int) {
 	for i := range operatedTables {
 		tables = append(tables, fmt.Sprintf("%s%d", way, i))
 	}
-	world := sync.OnceValue(func() *world { return newWorld(t, way, 1) })
+	world := sync.OnceValue(func() *world {
+		w := newWorld(t, way, 1)
+		w.cluster.WatchBarriers(t)
+		return w
+	})
 	long.SideBySide(len(tables), tables, func(table string) {
 		randomCase(t, "commands for table "+table, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(*seed, uint64(crc32.ChecksumIEEE([]byte(table)))))

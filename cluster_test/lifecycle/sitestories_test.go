@@ -34,6 +34,7 @@ func TestLong_SitesReadNoStaleKeyBehindABarrier(t *testing.T) {
 
 		// The stories mostly wait, so they all run at once.
 		w := newWorld(t, way, 1, withNodesOf(t))
+		w.cluster.WatchBarriers(t)
 		long.SideBySide(len(stories), stories, func(st story) {
 			randomCase(t, nameOf(st), func(t *testing.T) { st.run(t, w) })
 		})

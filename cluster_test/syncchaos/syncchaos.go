@@ -76,6 +76,7 @@ func Run(t testing.TB, o Options) Report {
 	r.report.Barriers.Behind = map[string]int{}
 	r.world = newWorld(t)
 	t.Cleanup(r.keep)
+	r.world.c.WatchBarriers(t)
 	r.adoption = r.world.startAdoption()
 	r.startReaders()
 	r.disturbReaders()
