@@ -43,7 +43,7 @@ var recordedValues = map[string]recordedValue{
 	"outer_absent": {dependsOn: []string{"plain:1"}, absent: true},
 	"over_strict":  {tooOld: true},
 	"over_bytes":   {dependsOn: []string{"bytes:1"}}, // through Fetch
-	"partial":      {dependsOn: []string{"leaf:0"}},  // and more leaves than a lineage holds
+	"partial":      {tooOld: true},                   // it has more leaves than its lineage names, so nothing can show that it is current
 }
 
 // valuesRecordedAgain names the values that the SDKs of later releases stored too.

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -16,6 +17,8 @@ type Notice struct {
 	Kind           Kind           `json:"kind"`
 	State          State          `json:"state"`
 	Mapping        string         `json:"mapping"`
+	Service        string         `json:"service,omitempty"` // only with CrashLoop
+	Source         string         `json:"source,omitempty"`  // only with Blocker
 	Cluster        string         `json:"cluster"`
 	Node           string         `json:"node"` // that sends the notice
 	At             time.Time      `json:"at"`   // wall clock of that node
@@ -33,6 +36,7 @@ type Notice struct {
 	began  time.Time // of the condition, as far as this leader knows
 	group  string    // for Slack: identifies the cause, see byCause
 	others []string  // for Slack: the further caches that have the same condition for the same cause
+	why    api.Why   // the words of a notice that concerns no cache
 }
 
 // State is the state of a condition.
@@ -45,8 +49,12 @@ const (
 
 // subject identifies a condition.
 type subject struct {
-	kind    Kind
-	mapping string
+	kind Kind
+	name string // of a mapping, a service or a source
+}
+
+func (n Notice) subject() subject {
+	return subject{n.Kind, cmp.Or(n.group, n.Mapping, n.Service, n.Source)}
 }
 
 // conditions returns the conditions that hold for each mapping. lag is the shortest lag that any hook reports. now is
@@ -84,6 +92,9 @@ func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice 
 		}
 		return true
 	})
+	for service, loop := range s.CrashLoops(now) {
+		found[subject{CrashLoop, service}] = Notice{Kind: CrashLoop, State: Firing, Service: service, why: api.Why{Text: loop.Text}}
+	}
 	return found
 }
 

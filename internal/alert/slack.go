@@ -60,6 +60,9 @@ func (t *teller) byCause(now map[subject]Notice) map[subject]Notice {
 
 // groupOf returns the cause of a condition. A cache that catches up after an outage stays in the group of that outage.
 func (t *teller) groupOf(n Notice) string {
+	if n.Mapping == "" { // a service or a source is its own cause
+		return n.subject().name
+	}
 	if x := n.Incident; x != nil {
 		return x.Kind + " " + x.Server
 	}

@@ -2,7 +2,6 @@ package alert
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -142,7 +141,7 @@ func (t *teller) tell(ctx context.Context, news []Notice) bool {
 			return false
 		}
 		t.said = false
-		if s := (subject{n.Kind, cmp.Or(n.group, n.Mapping)}); n.State == Resolved {
+		if s := n.subject(); n.State == Resolved {
 			delete(t.told, s)
 		} else {
 			t.told[s] = t.told[s].with(n)
