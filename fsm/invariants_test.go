@@ -191,7 +191,7 @@ func checkDerived(s *State) error {
 	for _, x := range []struct {
 		name       string
 		have, want any
-	}{{"uses", s.uses, fresh.uses}, {"owns", s.owns, fresh.owns}, {"holding", s.holding, fresh.holding}, {"revoked", s.revoked, fresh.revoked},
+	}{{"uses", s.uses, fresh.uses}, {"owns", s.owns, fresh.owns}, {"holding", s.holding, fresh.holding}, {"joint", s.joint, fresh.joint}, {"revoked", s.revoked, fresh.revoked},
 		{"named", s.named, fresh.named}, {"shares", s.shares, fresh.shares}, {"bytesOf", s.bytesOf, fresh.bytesOf}, {"tokenOf", s.tokenOf, fresh.tokenOf},
 		{"members", s.members, fresh.members}, {"ended", s.ended, fresh.ended}, // the addresses of their rows
 		{"occupied", s.occupied, fresh.occupied}, {"working", s.working, fresh.working},

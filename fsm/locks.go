@@ -17,6 +17,7 @@ type locks struct {
 	uses       map[string]use // by lock name
 	owns       map[partyOfLock]own
 	holding    map[party]int  // number of grants
+	joint      map[string]int // lock name -> waits for it that also name other locks
 	revoked    map[string]int // session -> grants that it was asked to release
 	heldOn     int            // delays that count as locks
 	promised   int            // bytes of the grants that waiting tickets can become; see Size
@@ -39,6 +40,7 @@ func newLocks(k *kernel) *locks {
 		uses:       map[string]use{},
 		owns:       map[partyOfLock]own{},
 		holding:    map[party]int{},
+		joint:      map[string]int{},
 		revoked:    map[string]int{},
 	}
 }
@@ -384,6 +386,14 @@ func (l *locks) Holdings(session string, visit func(Grant) bool) {
 	l.holdings.each(session, func(p pair) bool {
 		g, _ := l.grants.get(grantKey(p.name, p.num))
 		return visit(g)
+	})
+}
+
+// HeldNames visits the names and tokens of a session's grants in the order of their tokens, without reading the grants.
+func (l *locks) HeldNames(session string, visit func(name string, token uint64)) {
+	l.holdings.each(session, func(p pair) bool {
+		visit(p.name, p.num)
+		return true
 	})
 }
 

@@ -10,8 +10,9 @@ type WaitFor struct {
 	ByTurn    bool   // the blocker is only ahead in the queue, and holds nothing of the name
 }
 
-// Limits of the search for deadlocks, in visited waits. The search after a new wait uses the smaller one.
+// Limits of the search for deadlocks, in visited waits. The search after a new wait uses the first two.
 const (
+	holderStepsMax   = 100
 	cycleStepsMax    = 1_000
 	deadlockStepsMax = 100_000
 	deadlocksMax     = 100
@@ -29,13 +30,42 @@ func (l *locks) Cycle(ticket uint64) []WaitFor {
 	if !ok || t.State != TicketWaiting || l.holding[t.Acquire.party()] == 0 {
 		return nil
 	}
+	if left := holderStepsMax; l.endsAtIdleHolders(t.Acquire.Wants[0].Name, &left) {
+		return nil
+	}
+	return l.searchCycle(t)
+}
+
+func (l *locks) searchCycle(t Ticket) []WaitFor {
 	search := cycleSearch{locks: l, left: cycleStepsMax, state: map[uint64]visit{}}
 	for _, cycle := range search.from(t) {
-		if cycle[0].Ticket == ticket {
+		if cycle[0].Ticket == t.ID {
 			return cycle
 		}
 	}
 	return nil
+}
+
+// endsAtIdleHolders reports whether every chain of waits from a lock's queue ends at a holder that waits for nothing. It
+// returns false if it cannot tell within the steps that are left. A queue whose waits name no other lock leads only to
+// the lock's holders, so its waits need not be visited, however many they are.
+func (l *locks) endsAtIdleHolders(name string, left *int) bool {
+	if l.joint[name] > 0 {
+		return false
+	}
+
+	ends := true
+	l.Grants(name, func(g Grant) bool {
+		l.asking.each(g.party().group(), func(p pair) bool {
+			*left--
+			ends = *left > 0 && l.endsAtIdleHolders(l.tickets.peek(p.num).Acquire.Wants[0].Name, left)
+			return ends
+		})
+		*left--
+		ends = ends && *left > 0
+		return ends
+	})
+	return ends
 }
 
 // Deadlocks returns cycles of waits, one for each group of waits that depend on each other. cut reports whether the

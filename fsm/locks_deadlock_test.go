@@ -140,3 +140,54 @@ func TestDeadlock_SearchIsBounded(t *testing.T) {
 		t.Errorf("%+v, cut %v", cycles, cut)
 	}
 }
+
+// The search allocates for each wait that it visits, so allocations count its steps.
+func TestDeadlock_QueueOfHoldersIsNotSearched(t *testing.T) {
+	allocations := func(waiters int) float64 {
+		s := fresh(t, OpenSession{ID: "a", TTLMs: 1000}, wait("a", "idle", "y"), wait("a", "holder", "x"), wait("a", "holder", "y"))
+		var last uint64
+		for i := range waiters {
+			owner := fmt.Sprint("w", i)
+			do(s, wait("a", owner, owner))
+			last = do(s, wait("a", owner, "x")).Lock.Ticket
+		}
+		return testing.AllocsPerRun(100, func() { s.Cycle(last) })
+	}
+	if short, long := allocations(1), allocations(200); long > short {
+		t.Errorf("the check of a new wait allocates %v times behind 199 others, and %v times alone", long, short)
+	}
+}
+
+func TestDeadlock_ShortcutAgreesWithTheSearch(t *testing.T) {
+	t.Parallel()
+	r := rand.New(rand.NewPCG(seedOf(t), 6))
+	cycles, shortcuts := 0, 0
+	for range 300 {
+		s := fresh(t, OpenSession{ID: "a", TTLMs: 1000})
+		for range 6 + r.IntN(14) {
+			names := []string{"l0", "l1", "l2", "l3", "l4"}
+			r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+			c := wait("a", fmt.Sprint("o", r.IntN(6)), names[:1+r.IntN(8)/7]...)
+			c.Wants[0].Mode = []LockMode{Exclusive, Shared}[r.IntN(2)]
+			do(s, c)
+		}
+
+		s.tickets.ascend(0, func(id uint64, ticket Ticket) bool {
+			if ticket.State != TicketWaiting || s.holding[ticket.Acquire.party()] == 0 {
+				return true
+			}
+			want := s.searchCycle(ticket)
+			if got := s.Cycle(id); !slices.Equal(got, want) {
+				t.Fatalf("the cycle of ticket %d is %s, want %s", id, tell(got), tell(want))
+			}
+			cycles += min(len(want), 1)
+			if left := holderStepsMax; s.endsAtIdleHolders(ticket.Acquire.Wants[0].Name, &left) {
+				shortcuts++
+			}
+			return true
+		})
+	}
+	if cycles < 20 || shortcuts < 20 {
+		t.Errorf("%d cycles and %d shortcuts are too few for a comparison", cycles, shortcuts)
+	}
+}

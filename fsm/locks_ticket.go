@@ -73,6 +73,7 @@ func (l *locks) indexTicket(t Ticket) {
 	for _, w := range t.Acquire.Wants {
 		l.queues.add(pair{group: w.Name, num: t.ID})
 	}
+	l.countJoint(t.Acquire.Wants, 1)
 }
 
 func (l *locks) unindexTicket(t Ticket) {
@@ -88,6 +89,18 @@ func (l *locks) unindexTicket(t Ticket) {
 	l.reentering.remove(pair{group: t.Acquire.party().group(), num: t.ID})
 	for _, w := range t.Acquire.Wants {
 		l.queues.remove(pair{group: w.Name, num: t.ID})
+	}
+	l.countJoint(t.Acquire.Wants, -1)
+}
+
+func (l *locks) countJoint(wants []LockWant, change int) {
+	if len(wants) == 1 {
+		return
+	}
+	for _, w := range wants {
+		if l.joint[w.Name] += change; l.joint[w.Name] == 0 {
+			delete(l.joint, w.Name)
+		}
 	}
 }
 
