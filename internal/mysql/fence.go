@@ -60,6 +60,32 @@ func (o *OutboxSource) Probe(ctx context.Context, id string) (FenceVerdict, erro
 	return FenceCommitted, nil
 }
 
+// Committed returns those of the fences that a committed transaction has inserted. It takes no lock, so it waits for no
+// open transaction, and cannot tell one from a transaction that was rolled back.
+func (o *OutboxSource) Committed(ctx context.Context, ids []string) (map[string]bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, o.source.queryTimeout)
+	defer cancel()
+	list, err := json.Marshal(ids)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := o.source.pool.QueryContext(ctx, "SELECT f.id FROM "+listedFences+" WHERE f.probe = 0", string(list))
+	if err != nil {
+		return nil, o.wrap(ctx, err)
+	}
+	defer rows.Close()
+
+	committed := map[string]bool{}
+	for rows.Next() {
+		var id string
+		if err := rows.Scan(&id); err != nil {
+			return nil, o.wrap(ctx, err)
+		}
+		committed[id] = true
+	}
+	return committed, o.wrap(ctx, rows.Err())
+}
+
 // FencePurge determines which fences are no longer needed.
 type FencePurge struct {
 	CommittedAfter time.Duration       // age at which a fence of a committed transaction may be deleted

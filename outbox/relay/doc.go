@@ -53,6 +53,9 @@
 // double from 1 to 30 seconds. A fence row is deleted a minute after delivery. One that the leader inserted stays for
 // transaction_max, the longest time that a transaction may be open. The largest value of all sources counts.
 //
+// A round probes eight fences, and takes two seconds if a transaction is open. Before each round, one query finds the committed
+// transactions among up to 1,000 due fences. A transaction that was rolled back waits for its turn behind the open ones.
+//
 // # Failure
 //
 // If a source does not answer, a table is missing or the log refuses an entry, the relay backs off, logs that once, and

@@ -15,6 +15,7 @@ type Source interface {
 	Delete(ctx context.Context, ids []uint64) error
 	Refuse(ctx context.Context, refusals []mysql.Refusal) error
 	Probe(ctx context.Context, fence string) (mysql.FenceVerdict, error)
+	Committed(ctx context.Context, fences []string) (map[string]bool, error)
 	HasTable(ctx context.Context, name string) bool
 	PurgeFences(ctx context.Context, rule mysql.FencePurge) (int, error)
 }

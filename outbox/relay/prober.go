@@ -66,7 +66,7 @@ func (p *prober) step(ctx context.Context) time.Duration {
 		p.task.states[p.name].setProbeErr(nil)
 		return wait
 	}
-	if err := p.probe(ctx, due); err != nil && ctx.Err() == nil {
+	if err := p.check(ctx, due); err != nil && ctx.Err() == nil {
 		p.fails.fail(reason(err), err)
 		return pause.Doubled(p.task.config.RetryMin, p.task.config.RetryMax, p.fails.failures-1)
 	}
@@ -74,20 +74,50 @@ func (p *prober) step(ctx context.Context) time.Duration {
 	return 0
 }
 
-// due returns the fences to probe now, up to the limit of one round, or the time until there is one.
+// due returns the fences to check now, up to the limit of one log entry, or the time until there is one.
 func (p *prober) due() (due []fsm.Prepared, wait time.Duration) {
 	now := p.task.Log.Now()
 	wait = lookAgainMax
 	p.task.Log.View(func(s *fsm.State) {
 		s.DuePrepared(p.name, now, func(x fsm.Prepared) bool {
 			due = append(due, x)
-			return len(due) < p.task.config.ProbesAtOnce
+			return len(due) < fsm.ProbesBatchMax
 		})
 		if next, ok := s.NextProbe(p.name); ok && next > now {
 			wait = min(wait, time.Duration(next-now)*time.Millisecond)
 		}
 	})
 	return due, wait
+}
+
+// check runs one round. The probe of an open transaction takes two seconds, so many of them would hold up a committed one for
+// many rounds. If the fences do not fit into this round, one query without locks therefore finds the committed ones first.
+func (p *prober) check(ctx context.Context, due []fsm.Prepared) error {
+	atOnce := p.task.config.ProbesAtOnce
+	if len(due) <= atOnce {
+		return p.probe(ctx, due)
+	}
+
+	cluster := p.task.Log.ClusterID()
+	fences := make([]string, len(due))
+	for i, x := range due {
+		fences[i] = fsm.FenceID(cluster, x.ID)
+	}
+	committed, _ := p.source.Committed(ctx, fences) // after a failure the probes decide, and report their own errors
+
+	var found []fsm.Probe
+	var undecided []fsm.Prepared
+	for i, x := range due {
+		if committed[fences[i]] {
+			found = append(found, p.judge(x, mysql.FenceCommitted))
+		} else if len(undecided) < atOnce {
+			undecided = append(undecided, x)
+		}
+	}
+	if err := p.log(ctx, found); err != nil {
+		return err
+	}
+	return p.probe(ctx, undecided)
 }
 
 // probe probes fences concurrently and logs the results in one entry. Fences without a result stay due.
@@ -118,16 +148,22 @@ func (p *prober) probe(ctx context.Context, due []fsm.Prepared) error {
 	p.task.states[p.name].update(func(s *Status) { s.Open = open })
 	p.task.states[p.name].setProbeErr(cmp.Or(faults...))
 
-	if len(found) > 0 {
-		result, err := p.task.propose(ctx, fsm.ProbePrepared{Probes: found})
-		switch {
-		case err != nil:
-			faults = append(faults, fmt.Errorf("%w: %w", errNotLogged, err))
-		case result.Refused():
-			faults = append(faults, fmt.Errorf("%w: %s: %s", errNotLogged, result.Code, result.Detail))
-		}
+	return errors.Join(append(faults, p.log(ctx, found))...)
+}
+
+// log proposes the verdicts, if there are any.
+func (p *prober) log(ctx context.Context, found []fsm.Probe) error {
+	if len(found) == 0 {
+		return nil
 	}
-	return errors.Join(faults...)
+	result, err := p.task.propose(ctx, fsm.ProbePrepared{Probes: found})
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %w", errNotLogged, err)
+	case result.Refused():
+		return fmt.Errorf("%w: %s: %s", errNotLogged, result.Code, result.Detail)
+	}
+	return nil
 }
 
 // judge converts a verdict for the log.

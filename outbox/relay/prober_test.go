@@ -2,6 +2,7 @@ package relay_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -122,6 +123,37 @@ func TestProbe_OpenTransactionIsAskedAgainUntilItCommits(t *testing.T) {
 	got := verdicts(id)
 	if got[0] != fsm.VerdictOpen || got[len(got)-1] != fsm.VerdictCommitted {
 		t.Errorf("verdicts %v", got)
+	}
+}
+
+func TestProbe_CommitWaitsForNoOpenTransaction(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.cfg.ProbesAtOnce = 1
+	first := make(chan []fsm.Probe, 1)
+	w.log.Intercept(func(ops []fsm.Op, apply solo.Apply) ([]fsm.Result, error) {
+		if c, ok := ops[0].Command.(fsm.ProbePrepared); ok && len(first) == 0 {
+			first <- c.Probes
+		}
+		return apply(ops...), nil
+	})
+
+	_, open := w.prepare(`["1"]`)
+	w.begin().exec(fenceInsert, open)
+	_, taken := w.prepare(`["2"]`)
+	w.exec("INSERT INTO quiesce_fence (id, probe) VALUES (?, 1)", taken) // by an earlier probe, so it is no commit
+	w.log.Advance(time.Second)
+	id, fence := w.prepare(`["3"]`)
+	w.exec(fenceInsert, fence)
+	w.log.Advance(time.Minute)
+
+	w.start()
+	w.until("the event is pending", w.delivered(`["3"]`))
+	if got, want := <-first, []fsm.Probe{{ID: id, Verdict: fsm.VerdictCommitted}}; !slices.Equal(got, want) {
+		t.Errorf("the first verdicts are %+v, want %+v", got, want)
+	}
+	if w.delivered(`["1"]`)() {
+		t.Error("an event is pending while its transaction is open")
 	}
 }
 

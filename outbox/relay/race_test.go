@@ -179,6 +179,10 @@ func (s *awaySource) Probe(context.Context, string) (mysql.FenceVerdict, error) 
 	return "", s.answer()
 }
 
+func (s *awaySource) Committed(context.Context, []string) (map[string]bool, error) {
+	return nil, s.answer()
+}
+
 func (s *awaySource) PurgeFences(context.Context, mysql.FencePurge) (int, error) {
 	return 0, s.answer()
 }
