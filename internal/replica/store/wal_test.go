@@ -90,6 +90,35 @@ func TestWAL_CrashWhileTheEndIsDeletedLosesNoEntry(t *testing.T) {
 	wantEntries(t, s, 1, 9)
 }
 
+// A deposed leader deletes the entries that it could not commit.
+func TestWAL_DeletedEndsLeaveNoPreallocatedSpace(t *testing.T) {
+	t.Parallel()
+	cfg, dir := emptyWAL(t)
+	cfg.CacheBytesMax = 1
+	s := openIn(t, cfg)
+	for first := uint64(1); first < 10; first += 3 {
+		noError(t, s.Logs().StoreLogs(entries(first, first+4, 1)))
+		noError(t, s.Logs().DeleteRange(first+3, first+4))
+		wantEntries(t, s, 1, first+2)
+	}
+	size := int64(0)
+	for _, path := range value(filepath.Glob(filepath.Join(dir, "*.wal")))(t) {
+		size += value(os.Stat(path))(t).Size()
+	}
+	if size >= 2*int64(cfg.SegmentBytes) {
+		t.Errorf("nine entries take %d bytes, want less than two segments of %d", size, cfg.SegmentBytes)
+	}
+
+	// A later deletion may end within a trimmed segment.
+	s = reopen(t, s, cfg)
+	wantEntries(t, s, 1, 9)
+	noError(t, s.Logs().DeleteRange(5, 9))
+	noError(t, s.Logs().StoreLogs(entries(5, 12, 1)))
+	s = reopen(t, s, cfg)
+	wantBounds(t, s, 1, 12)
+	wantEntries(t, s, 1, 12)
+}
+
 // indexlessFiler makes a deletion seal the last segment as raft-wal v0.4.0 does: in the meta data alone.
 type indexlessFiler struct{ types.SegmentFiler }
 

@@ -31,11 +31,28 @@ type walMeta struct {
 
 // CommitState implements types.MetaStore.
 func (m *walMeta) CommitState(state types.PersistentState) error {
-	err := m.BoltMetaDB.CommitState(state)
-	if err != nil {
-		err = m.rotation.fail(err)
+	if err := m.BoltMetaDB.CommitState(state); err != nil {
+		return m.rotation.fail(err)
 	}
-	return err
+	for _, info := range state.Segments {
+		m.trim(info)
+	}
+	return nil
+}
+
+// trim frees the preallocated rest of a segment that was sealed early, as happens whenever the end of the log is deleted. Once the
+// meta data has the seal, nothing after the index is read or written. So a crash or a failure here only leaves the space in use.
+func (m *walMeta) trim(info types.SegmentInfo) {
+	const slotBytes = 4 // of an entry in the index
+	if info.SealTime.IsZero() || info.IndexStart == 0 {
+		return
+	}
+
+	path := filepath.Join(m.rotation.dir, segment.FileName(info))
+	end := int64(info.IndexStart + slotBytes*(info.MaxIndex-info.BaseIndex+1))
+	if file, err := os.Stat(path); err == nil && file.Size() == int64(info.SizeLimit) && end < file.Size() {
+		_ = os.Truncate(path, end)
+	}
 }
 
 // Load implements types.MetaStore.
