@@ -70,3 +70,9 @@ func (r *Replica) LastEntry() transport.Entry { return r.lastEntry() }
 func (r *Replica) SlowApply(by time.Duration) {
 	r.machine.onChanges(func([]fsm.Change) { time.Sleep(by) })
 }
+
+// SnapshotThreshold returns how many entries raft needs for a snapshot from now on.
+func (r *Replica) SnapshotThreshold() uint64 {
+	r.paceSnapshots()
+	return r.raft.ReloadableConfig().SnapshotThreshold
+}

@@ -20,6 +20,7 @@ type machine struct {
 	state   *fsm.State
 	applied uint64       // raft index of the last applied entry
 	size    atomic.Int64 // fsm.State.Size
+	logged  atomic.Int64 // bytes of the entries since the last snapshot
 
 	decoded  decodedEntries
 	watches  watches
@@ -102,6 +103,7 @@ func (m *machine) Apply(log *raft.Log) any {
 	results, changes := m.state.Apply(log.Term, entry)
 	m.applied = log.Index
 	m.size.Store(int64(m.state.Size()))
+	m.logged.Add(int64(len(log.Data)))
 	m.installs = 0
 	m.onChange(changes)
 	m.watches.wake(changes)
@@ -113,6 +115,7 @@ func (m *machine) Apply(log *raft.Log) any {
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.logged.Store(0)
 	return &snapshot{state: m.state.Clone(), applied: m.applied}, nil
 }
 
@@ -135,6 +138,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	}
 	m.state, m.applied = state, applied
 	m.size.Store(int64(state.Size()))
+	m.logged.Store(0)
 	m.restores++
 	m.onChange(nil)
 	m.watches.wakeAll()

@@ -44,5 +44,5 @@
 //
 // # Not here
 //
-// The content and checksums of entries (fsm, replica). When to take snapshots (raft). Exit codes (cmd/node).
+// The content and checksums of entries (fsm, replica). When to take snapshots (raft, replica). Exit codes (cmd/node).
 package store
