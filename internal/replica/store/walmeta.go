@@ -43,13 +43,16 @@ func (m *walMeta) CommitState(state types.PersistentState) error {
 // trim frees the preallocated rest of a segment that was sealed early, as happens whenever the end of the log is deleted. Once the
 // meta data has the seal, nothing after the index is read or written. So a crash or a failure here only leaves the space in use.
 func (m *walMeta) trim(info types.SegmentInfo) {
-	const slotBytes = 4 // of an entry in the index
 	if info.SealTime.IsZero() || info.IndexStart == 0 {
 		return
 	}
 
 	path := filepath.Join(m.rotation.dir, segment.FileName(info))
-	end := int64(info.IndexStart + slotBytes*(info.MaxIndex-info.BaseIndex+1))
+
+	// The index also lists the deleted entries, whose number is unknown. It has 4 bytes for each, and each takes at least 8 before it.
+	// So this keeps all that was written, with the commit frame that follows the index.
+	const commitBytesMax = 32
+	end := int64(info.IndexStart + info.IndexStart/2 + commitBytesMax)
 	if file, err := os.Stat(path); err == nil && file.Size() == int64(info.SizeLimit) && end < file.Size() {
 		_ = os.Truncate(path, end)
 	}
