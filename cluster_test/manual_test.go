@@ -26,8 +26,8 @@ func TestManual_CommandsWorkOnTheClusterThatItInstalls(t *testing.T) {
 	t.Parallel()
 	r := newManualReader(t)
 
-	install, security := sectionsOf(t, "docs/install.md"), sectionsOf(t, "docs/security.md")
-	trust, machines := security.named(t, "Three machines"), install.named(t, "Write the files yourself")
+	configuration, security := sectionsOf(t, "docs/configuration.md"), sectionsOf(t, "docs/security.md")
+	trust, machines := security.named(t, "Three machines"), configuration.named(t, "Write the files yourself")
 	r.run(trust.blocks[0])
 	r.startNodes(machines.yaml[0])
 	r.run(slices.Concat(machines.blocks...))
@@ -38,7 +38,7 @@ func TestManual_CommandsWorkOnTheClusterThatItInstalls(t *testing.T) {
 		}
 	}
 
-	r.followSync(slices.Concat(sectionsOf(t, "docs/sync.md"), sectionsOf(t, "docs/triggers.md")))
+	r.followSync(configuration.named(t, "Add the servers by hand"), slices.Concat(sectionsOf(t, "docs/sync.md"), sectionsOf(t, "docs/triggers.md")))
 
 	for _, s := range sectionsOf(t, "docs/operations.md") {
 		r.run(slices.Concat(s.blocks...))
@@ -53,13 +53,12 @@ func TestManual_CommandsWorkOnTheClusterThatItInstalls(t *testing.T) {
 	}
 }
 
-func (r *manualReader) followSync(sync manualSections) {
+func (r *manualReader) followSync(byHand manualSection, sync manualSections) {
 	t := r.t
 	r.exec("CREATE DATABASE shop; CREATE USER admin@'%' IDENTIFIED BY 'secret'; GRANT ALL ON *.* TO admin@'%'; CREATE USER app@'%'; USE shop")
 	for _, table := range []string{"orders", "items"} {
 		r.exec(fmt.Sprintf("CREATE TABLE %s (id INT PRIMARY KEY, price INT, total INT, note TEXT); INSERT INTO %[1]s VALUES (42, 1, 1, '')", table))
 	}
-	byHand := sync.named(t, "Add the servers by hand")
 	r.run(byHand.blocks[0])
 	r.exec(strings.ReplaceAll(r.read("quiesce.sql"), "<password>", "'secret'"))
 	r.reload(byHand.yaml[0], `changed="sources, targets"`)
@@ -73,7 +72,7 @@ func (r *manualReader) followSync(sync manualSections) {
 	harness.Until(t, "the change is in Redis", func() bool { return strings.Contains(cache.Get(t.Context(), "orders:42").Val(), `"price":77`) })
 
 	for _, s := range sync {
-		if s.title != begin.title && s.title != byHand.title && len(s.blocks) > 0 { // each begins with a cached table items
+		if s.title != begin.title && len(s.blocks) > 0 { // each begins with a cached table items
 			r.exec("DROP TABLE items; CREATE TABLE items (id INT PRIMARY KEY, price INT, note TEXT)")
 			r.run([]string{"quiesce cache add items --columns id,price", "quiesce mapping show items > items.yaml"})
 			r.run(slices.Concat(s.blocks...))

@@ -14,7 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// fenceTable is the table for the fences of transactions. See docs/api.md.
+// fenceTable is the table for the fences of transactions. See docs/triggers.md.
 const fenceTable = "quiesce_fence"
 
 // preparedID returns the public id of prepared events.

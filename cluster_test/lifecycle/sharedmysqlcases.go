@@ -23,7 +23,7 @@ func sharedMySQLCases() []trial {
 
 func tenant(i int) string { return fmt.Sprintf("shop_%02d", i) }
 
-// createTenants creates a database with one table for each tenant, and grants it as docs/sync.md says.
+// createTenants creates a database with one table for each tenant, and grants it as docs/shards.md says.
 func (s *scene) createTenants() {
 	for i := range tenants {
 		db := tenant(i)

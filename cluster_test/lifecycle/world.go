@@ -58,7 +58,7 @@ func (w *world) dsn(user string) string {
 	return user + ":" + password + "@tcp(" + w.source.Addr + ")/" + database
 }
 
-// prepare follows the first step of docs/sync.md on a server, twice.
+// prepare follows "Add the servers by hand" of docs/configuration.md on a server, twice.
 func (w *world) prepare(t harness.T, pair *services.Instance) {
 	script := w.operator.Must(t, "quiesce source tables --app app --database "+database)
 	text := strings.ReplaceAll(script, "<password>", "'"+password+"'")

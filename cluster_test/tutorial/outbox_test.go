@@ -17,7 +17,8 @@ func TestOutboxPage_RunsAsPrinted(t *testing.T) {
 	r.run(steps(checks.Source(t, page))[0], 0) // the tutorial's table
 	ports := strings.NewReplacer("127.0.0.1:7400", harness.FreeAddrs(t, 2), "127.0.0.1:7402", harness.FreeAddrs(t, 2), "127.0.0.1:7404", harness.FreeAddrs(t, 2))
 
-	all := steps(ports.Replace(checks.Source(t, "docs/outbox.md")))
+	// The commands for prepared events continue those of the outbox.
+	all := steps(ports.Replace(checks.Source(t, "docs/outbox.md") + checks.Source(t, "docs/triggers.md")))
 	if len(all) < stepsMin {
 		t.Fatalf("the page has only %d commands", len(all))
 	}

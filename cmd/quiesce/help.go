@@ -20,10 +20,10 @@ Start here:
 
 // everyday has the commands that the first help lists. The others are not marked as hidden, because cobra would not complete them.
 var everyday = []string{
-	"cache", "apply", "diff",
+	"cache", "apply", "outbox",
 	"lock", "agent",
-	"run", "rollout", "service", "instance",
-	"status", "why", "ui", "token", "backup", "node", "upgrade",
+	"run", "rollout", "service", "instance", "transaction",
+	"status", "why", "ui", "token", "backup", "node",
 }
 
 // addSection adds commands that the help lists together.
@@ -44,7 +44,7 @@ func shortenHelp(root *cobra.Command) {
 		}
 		isEveryday := func(name string) bool { return slices.Contains(everyday, name) }
 		_, err := fmt.Fprintf(root.OutOrStderr(), "Usage:\n  quiesce [command]\n\n%s%s\n\nFlags:\n%s\n%s\n", sections(root, isEveryday),
-			`"quiesce help all" also lists the commands for rarer tasks, such as mapping, outbox and reconciliation.`,
+			`"quiesce help all" also lists the commands for rarer tasks, such as diff, mapping and upgrade.`,
 			root.LocalFlags().FlagUsages(), `Use "quiesce [command] --help" for more information about a command.`)
 		return err
 	})
