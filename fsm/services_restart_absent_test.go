@@ -136,6 +136,21 @@ func TestAbsent_HostThatWentDownDuringAFailedRolloutBlocksNoFix(t *testing.T) {
 	h.wantRestarted(0, 1, 2)
 }
 
+func TestAbsent_HostOfACanaryThatWasPutBackLongAgoMayGoDown(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 4, MaxUnavailable: 2}, 4)
+	h.failCanary("v2")
+	h.release = "v1"
+	h.sigterm(0)
+	h.start(0)
+	h.pass(7 * 24 * 60 * 60 * 1000)
+	h.die(0)
+
+	h.release = "v3"
+	h.startAnother(RolloutRules{Release: "v3", Canary: 1})
+	h.wantRestarted(1, 2, 3)
+}
+
 func TestAbsent_CanaryThatNeverCameBackStillFillsTheCanary(t *testing.T) {
 	t.Parallel()
 	for _, renames := range []bool{false, true} {

@@ -51,7 +51,6 @@ type instanceCounts struct {
 	overtakenIDs []string // the starting instances for which no other may stand in
 	recycled     []life   // see progress; without those that count no longer
 
-	judgesCanaryAlone   bool   // the waves have not begun, and no absent instance is missed until then
 	isCanaryInterrupted bool   // an instance that is being observed is paused, failing or stopping
 	changesAt           uint64 // cluster time at which a count may change without a command; 0: never
 }
@@ -87,7 +86,6 @@ func (r restartRun) countInstances() (c instanceCounts) {
 	c.Service, _ = r.s.services.get(r.step.Service)
 	record, _ := r.s.records.get(c.Name)
 	c.standbys = record.Standbys
-	c.judgesCanaryAlone = r.p.RemembersStops && (r.p.Stage == StageCanary || r.p.Stage == StageObserving)
 	c.expected, c.highest = r.s.expected(c.Service), record.highest()
 
 	serving := 0

@@ -55,13 +55,11 @@ func (c *instanceCounts) addSurplus(g *progress) {
 }
 
 // deferAbsent corrects for instances that were missing before the step. If one of 5 hosts is down and the budget allows 2, the step wants 4
-// until it has restarted and observed those, and only then misses the fifth. It first waits for an instance that has only just ended.
+// until it has restarted those, and only then misses the fifth. It first waits for an instance that has only just ended.
 func (c *instanceCounts) deferAbsent(g *progress, now uint64) {
 	c.absent = max(0, min(g.Absent, c.down()-c.stillOwed))
 	leavesRoom := c.absent < min(c.wanted, c.expected-c.required(c.expected))
-	hasOthersToRestart := leavesRoom && len(c.outdated) > 0
-	hasOnlyCanaryLeft := c.judgesCanaryAlone && len(c.outdated) == 0 && c.absent < c.wanted
-	if (hasOthersToRestart || hasOnlyCanaryLeft) && now >= g.AbsentAt {
+	if leavesRoom && len(c.outdated) > 0 && now >= g.AbsentAt {
 		c.deferred = c.absent
 		c.wanted -= c.absent
 	}

@@ -68,7 +68,7 @@ func (s *services) stillDown(service Service, doubt suspicion) (down []string) {
 		return make([]string, s.estimateStillDown(service, doubt))
 	}
 
-	keepsNames := false
+	keepsNames := doubt.KeepsNames
 	for _, name := range doubt.Stopped {
 		if _, isBack := s.named[serviceName{service.Name, name}]; isBack {
 			keepsNames = true

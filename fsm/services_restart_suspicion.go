@@ -24,6 +24,7 @@ type suspicion struct {
 	// Rollouts with RemembersStops set these in place of Reached.
 	Stopped      []string `cbor:"10,keyasint,omitempty" json:",omitempty"` // progress.StoppedNames of the last one that has reached the service
 	StoppedSince uint64   `cbor:"11,keyasint,omitempty" json:",omitempty"` // when its step began
+	KeepsNames   bool     `cbor:"12,keyasint,omitempty" json:",omitempty"` // one of them has come back under its name, and has left Stopped
 }
 
 // clears reports whether an instance has the release that ran before the unsuccessful rollouts.
@@ -37,6 +38,20 @@ func (r Record) suspects(v Instance) bool {
 		return false
 	}
 	return !v.Served || !r.Suspicion.clears(v)
+}
+
+// forgetStop is called when an instance has become ready for the first time. With the former release, it ends what an unsuccessful
+// rollout has done to its host, which may go down later for any reason.
+func (s *services) forgetStop(v Instance) {
+	record, _ := s.records.get(v.Service)
+	if record.Suspicion == nil || !record.Suspicion.clears(v) || !slices.Contains(record.Suspicion.Stopped, v.Name) {
+		return
+	}
+
+	doubt := *record.Suspicion
+	doubt.Stopped = slices.DeleteFunc(slices.Clone(doubt.Stopped), func(name string) bool { return name == v.Name })
+	doubt.KeepsNames = true
+	s.record(v.Service, func(r *Record) { r.Suspicion = &doubt })
 }
 
 // recordSuspicion updates the record of each service of a restart that has ended. That includes those that it has not reached, because

@@ -62,11 +62,13 @@ func (r restartRun) stopWaiting(c instanceCounts) {
 		return
 	}
 
-	r.LacksOnlyAbsent = len(c.outdated) == 0 && c.proven > 0 && missing <= r.Absent && r.Failures == 0 && r.p.Stage == StageWaves
+	hasAllOthers := len(c.outdated) == 0 && c.proven > 0 && missing <= r.Absent && r.Failures == 0
+	r.LacksOnlyAbsent = hasAllOthers && r.p.Stage == StageWaves
 
 	// Nobody can stop a lost instance, and it may still serve the former release. So tolerated failures cover one only if it was lost
 	// before the step began. The result then names it.
-	isTolerated := r.LacksOnlyAbsent && missing < int(r.p.Rules.HaltAfter)
+	isTolerable := r.LacksOnlyAbsent || (r.p.RemembersStops && hasAllOthers)
+	isTolerated := isTolerable && missing < int(r.p.Rules.HaltAfter)
 	if lost := r.missedLost(c.Service); len(lost) > 0 && len(c.starting) == 0 && !isTolerated {
 		r.Failures = max(r.Failures+1, int(r.p.Rules.HaltAfter))
 		r.p.Failure, r.Shortage = "", sayUnreached(lost)+r.sayWaysOut(missing)

@@ -41,6 +41,7 @@ func (s *services) putInService(v Instance) Instance {
 	if !v.Served {
 		v = s.replace(v)
 		s.restartSawService(v)
+		s.forgetStop(v)
 		s.recordLife(v.Service)
 	}
 	v.Served = true
