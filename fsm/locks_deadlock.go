@@ -79,7 +79,7 @@ func (l *locks) Deadlocks() (cycles [][]WaitFor, cut bool) {
 		}
 		return search.left > 0 && len(cycles) < deadlocksMax
 	})
-	return cycles, search.left <= 0 || len(cycles) >= deadlocksMax
+	return cycles[:min(len(cycles), deadlocksMax)], search.left <= 0 || len(cycles) >= deadlocksMax
 }
 
 type visit uint8
@@ -101,6 +101,7 @@ type frame struct {
 	ticket Ticket
 	steps  []step
 	taken  WaitFor // the step to the next frame
+	closed uint64  // the ticket at which this frame or an earlier one has last closed a cycle
 }
 
 type step struct {
@@ -111,7 +112,7 @@ type step struct {
 // from searches depth first, without recursion, because a path can be as long as a queue.
 func (c *cycleSearch) from(t Ticket) (cycles [][]WaitFor) {
 	path := []*frame{c.frame(t)}
-	for len(path) > 0 && c.left > 0 {
+	for len(path) > 0 && c.left > 0 && len(cycles) < deadlocksMax {
 		top := path[len(path)-1]
 		if len(top.steps) == 0 {
 			c.state[top.ticket.ID] = finished
@@ -123,10 +124,15 @@ func (c *cycleSearch) from(t Ticket) (cycles [][]WaitFor) {
 		top.steps, top.taken = top.steps[1:], next.edge
 		switch c.state[next.to] {
 		case onPath:
-			cycles = append(cycles, circle(path, next.to))
+			// A cycle that only extends a reported one ends with it, and each wait of a long queue would add another.
+			if top.closed != next.to {
+				cycles, top.closed = append(cycles, circle(path, next.to)), next.to
+			}
 		case unseen:
 			u, _ := c.locks.tickets.get(next.to)
-			path = append(path, c.frame(u))
+			below := c.frame(u)
+			below.closed = top.closed
+			path = append(path, below)
 		}
 	}
 	return cycles

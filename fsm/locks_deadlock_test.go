@@ -191,3 +191,28 @@ func TestDeadlock_ShortcutAgreesWithTheSearch(t *testing.T) {
 		t.Errorf("%d cycles and %d shortcuts are too few for a comparison", cycles, shortcuts)
 	}
 }
+
+func TestDeadlock_ThroughALongQueueIsNotListedForEachWait(t *testing.T) {
+	t.Parallel()
+	s := fresh(t, OpenSession{ID: "a", TTLMs: 1000}, wait("a", "holder", "x"))
+	const waiters = 2 * deadlocksMax
+	for i := range waiters {
+		owner := fmt.Sprint("w", i)
+		do(s, wait("a", owner, owner))
+		do(s, wait("a", owner, "x"))
+	}
+	do(s, wait("a", "holder", fmt.Sprint("w", waiters-1)))
+	if cycles, cut := s.Deadlocks(); len(cycles) != 2 || len(cycles[0]) != 2 || cut {
+		t.Errorf("%d cycles, cut %v; want one of two waits, and one through the whole queue", len(cycles), cut)
+	}
+}
+
+// Cancelling the youngest wait of one cycle leaves the other, so both must be listed.
+func TestDeadlock_TwoThatShareTheirOldestWaitAreBothListed(t *testing.T) {
+	t.Parallel()
+	s := fresh(t, OpenSession{ID: "a", TTLMs: 1000}, wait("a", "1", "v", "w"), wait("a", "2", "x"), wait("a", "3", "y"),
+		wait("a", "1", "x", "y"), wait("a", "2", "v"), wait("a", "3", "w"))
+	if cycles, cut := s.Deadlocks(); len(cycles) != 2 || cut {
+		t.Errorf("the cycles are %+v, cut %v; want two", cycles, cut)
+	}
+}
