@@ -397,6 +397,18 @@ func (l *locks) HeldNames(session string, visit func(name string, token uint64))
 	})
 }
 
+// HeldInOrder is HeldNames in the order of the names, from a given one until visit returns false. It reads the grants of all
+// sessions, so it gives up and returns false before it would take longer than HeldNames.
+func (l *locks) HeldInOrder(session, from string, visit func(name string, token uint64) bool) bool {
+	const stepCost = 4 // of reading a grant, against an entry of the index
+	left := l.holdings.count(session) / stepCost
+	l.grants.ascend(from, func(_ string, g Grant) bool {
+		left--
+		return left >= 0 && (g.Session != session || visit(g.Name, g.Token))
+	})
+	return left >= 0
+}
+
 // TokensOf returns the tokens of a session's grants in ascending order.
 func (l *locks) TokensOf(session string) []uint64 {
 	tokens := make([]uint64, 0, l.holdings.count(session))

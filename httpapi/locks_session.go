@@ -30,7 +30,7 @@ func (s *Server) listLocksOfSession(v view, q *lockListing, p *page) api.Locks {
 }
 
 // firstStakes returns a session's stakes by the name of the lock: those of the page, and at least one more if there is any.
-// The state orders a session's locks by age. So this passes over all their names, and keeps only the lowest so far.
+// The state orders a session's locks by age. So this may pass over all their names, and keeps only the lowest so far.
 func (v view) firstStakes(q *lockListing, p *page) map[string]stake {
 	stakes := map[string]stake{}
 	last := "" // higher names cannot be on the page; empty while any can
@@ -51,14 +51,24 @@ func (v view) firstStakes(q *lockListing, p *page) map[string]stake {
 		}
 		return true
 	}
-
-	v.HeldNames(q.Session, func(name string, token uint64) {
+	addGrant := func(name string, token uint64) {
 		if admits(name) {
 			own := stakes[name]
 			own.tokens = appendShown(own.tokens, token)
 			stakes[name] = own
 		}
+	}
+
+	// Among all locks in the order of their names, a session that holds many of them soon fills the page.
+	isFound := v.HeldInOrder(q.Session, max(p.after, q.Prefix), func(name string, token uint64) bool {
+		addGrant(name, token)
+		return len(stakes) <= p.limit
 	})
+	if !isFound {
+		clear(stakes)
+		v.HeldNames(q.Session, addGrant)
+	}
+
 	v.Waits(q.Session, func(t fsm.Ticket) bool {
 		for _, w := range t.Acquire.Wants {
 			if admits(w.Name) {

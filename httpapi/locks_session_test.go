@@ -12,18 +12,19 @@ func TestLocks_PagesOfOneSessionShowEachLockOnceInOrder(t *testing.T) {
 	t.Parallel()
 	const locks = 61
 	e := newEdge(t)
-	own := e.session()
+	own, other := e.session(), e.session()
 	var want []string
 	for i := range locks {
 		name := fmt.Sprintf("job/%02d", i*37%locks) // neither ascending nor descending
 		e.acquireAs(own, "holder", name)
 		e.acquireAs(own, "waiter", name)
 		e.acquireAs(own, "holder", "before/"+name)
+		e.acquireAs(other, "", name+"/foreign")
 		want = append(want, name+" 1 1")
 	}
 	slices.Sort(want)
 
-	for _, limit := range []int{1, 2, 7, locks, locks + 1} {
+	for _, limit := range []int{1, 2, 7, 20, locks, locks + 1} {
 		var got []string
 		for cursor, more := "", true; more; more = cursor != "" {
 			page := into[api.Locks](t, e.do(get, fmt.Sprintf("/v1/locks?prefix=job/&limit=%d&session=%s&cursor=%s", limit, own, cursor), ""))
