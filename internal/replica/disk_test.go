@@ -30,7 +30,10 @@ func TestSnapshot_IsTakenWhenFewEntriesOutgrowTheState(t *testing.T) {
 	c.apply(open("s"))
 	var acquires []fsm.Op
 	for i := range 500 {
-		wants := []fsm.LockWant{{Name: fmt.Sprint("a/", i)}, {Name: fmt.Sprint("b/", i)}, {Name: fmt.Sprint("c/", i)}}
+		var wants []fsm.LockWant
+		for j := range fsm.WantsMax {
+			wants = append(wants, fsm.LockWant{Name: fmt.Sprint(i, "/", j)})
+		}
 		acquires = append(acquires, fsm.Op{Command: fsm.AcquireLock{Session: "s", Wants: wants, Value: strings.Repeat("v", fsm.ValueBytesMax)}})
 	}
 	c.apply(acquires...)
