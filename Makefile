@@ -12,7 +12,7 @@ ROUNDS ?= 20
 LONG = scripts/test.sh --long
 LONG_TIER = QUIESCE_TEST_TIER=long
 
-.PHONY: help check test race extras fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling simulation abuse rehearsal nightly
+.PHONY: help check test race extras fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale bench-wide release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling simulation abuse rehearsal nightly
 
 ##@ Everyday
 
@@ -167,3 +167,6 @@ bench-documents: ## check that no cached document is torn while leaders are kill
 
 bench-scale: ## measure 10,000 instances through a change of leader, an idle cluster, and memory under a long load, in 35 minutes; BENCH='-only fleet,idle' for a part
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-scale ./scale && exec ../bin/bench-scale $(BENCH)
+
+bench-wide: ## measure how many operations grow with ten times the size, and how long a lock call waits beside them, in about three minutes; BENCH='-only locks' for a part
+	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-wide ./wide && exec ../bin/bench-wide $(BENCH)

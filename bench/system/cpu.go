@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -27,6 +28,26 @@ func CPU(pids ...int) (time.Duration, error) {
 			return 0, err
 		}
 		sum += one
+	}
+	return sum, nil
+}
+
+// PreciseCPU is [CPU] to the nanosecond, for one process whose threads do not end. Linux only.
+func PreciseCPU(pid int) (sum time.Duration, err error) {
+	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
+	if err != nil || len(threads) == 0 {
+		return 0, fmt.Errorf("%w: process %d has no schedstat", errFormat, pid)
+	}
+	for _, path := range threads {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return 0, err
+		}
+		var ran time.Duration
+		if _, err := fmt.Sscan(string(text), &ran); err != nil {
+			return 0, fmt.Errorf("%w: %w", errFormat, err)
+		}
+		sum += ran
 	}
 	return sum, nil
 }
