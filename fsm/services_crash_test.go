@@ -204,6 +204,17 @@ func TestCrashLoop_NeedsInstancesThatDieOneAfterAnother(t *testing.T) {
 			v := join(t, s, 10+i)
 			must(t, s, FinishInstance{ID: v.ID, Incarnation: v.Incarnation, Left: true, Crash: "exit code 2"})
 		})},
+		{"a cron job ends well", false, thrice(func(s *State, i int) {
+			v := join(t, s, 10+i)
+			must(t, s, FinishInstance{ID: v.ID, Incarnation: v.Incarnation, Left: true, Crash: "exit code 0"})
+		})},
+		{"three young instances are killed together", false, func(s *State) {
+			young := []Instance{join(t, s, 10), join(t, s, 11), join(t, s, 12)}
+			tick(t, s, 2000)
+			for _, v := range young {
+				must(t, s, FinishInstance{ID: v.ID, Incarnation: v.Incarnation, Left: true, Crash: "signal 9"})
+			}
+		}},
 		{"a machine with three instances is restarted", false, thrice(func(s *State, i int) { join(t, s, 100+i) })},
 		{"three deploys kill an instance during its drain", false, thrice(func(s *State, i int) {
 			must(t, s, DrainInstance{ID: fmt.Sprint("i", 100*i), Intent: IntentRestart, KillInMs: 5000})

@@ -70,6 +70,43 @@ func TestAbsent_DeclaredServiceIsSkippedOnlyUntilItRunsAfterItsShutdown(t *testi
 	}
 }
 
+func TestAbsent_ShutdownAlsoCoversAServiceThatIsDownAlready(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{0, 2} {
+		h := newHosts(t, PutService{Replicas: 2}, n)
+		for host := range n {
+			h.sigterm(host)
+		}
+		h.startAnother(RolloutRules{})
+		h.pass(RestartWaitDefaultMs)
+		h.wantHosts(RolloutFailed, "svc has 0 of 2 instances")
+
+		must(t, h.State, started(RolloutRules{Services: []string{"svc"}, Intent: RolloutShutdown, AllowZero: true}))
+		h.startAnother(RolloutRules{})
+		h.wantHosts(RolloutSucceeded, "")
+	}
+}
+
+func TestAbsent_CanaryThatARolloutHasOnlyObservedStillFillsTheCanary(t *testing.T) {
+	t.Parallel()
+	for _, isByHand := range []bool{false, true} {
+		h := newHosts(t, PutService{Replicas: 4, MaxUnavailable: 2}, 4)
+		if isByHand {
+			h.release = "v2"
+			h.restart(0)
+		} else {
+			h.failCanary("v2")
+		}
+
+		rules := RolloutRules{Release: "v2", Canary: 1, ObserveMs: testObserveMs}
+		h.startAnother(rules)
+		h.die(0)
+		h.wantHosts(RolloutFailed, "svc/h0 was lost")
+		h.startAnother(rules)
+		h.wantHosts(RolloutRunning, "")
+	}
+}
+
 func TestAbsent_DeadHostFailsTheRolloutOnlyAfterTheLastService(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, PutService{Replicas: 3, MaxUnavailable: 2}, 3)

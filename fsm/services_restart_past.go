@@ -40,15 +40,16 @@ func (r restartRun) noteAbsent(service Service) {
 
 	// An instance that an unsuccessful rollout has stopped may be down because of its release, so it goes on filling the canary.
 	r.Absent = r.s.lacks(service)
-	if r.p.RemembersStops {
-		r.ExpectedAtStart = r.s.expected(service)
-	}
 	if record.Suspicion != nil {
 		down := r.s.stillDown(service, *record.Suspicion)
 		r.Absent = max(0, r.Absent-len(down))
 		if r.p.RemembersStops {
 			r.StoppedNames = down
 		}
+	}
+	if r.p.RemembersStops {
+		r.ExpectedAtStart = r.s.expected(service)
+		r.rememberCanaries(service, record)
 	}
 
 	// The release of a later service is installed while the earlier ones are restarted.
@@ -62,6 +63,17 @@ func (r restartRun) noteAbsent(service Service) {
 	}
 }
 
+// rememberCanaries treats the instances that may have a new release already as if the step had stopped them, because they may go down
+// for the same reason.
+func (r restartRun) rememberCanaries(service Service, record Record) {
+	for _, v := range r.s.members[service.Name] {
+		isFirstAttempt := record.Suspicion == nil
+		if record.suspects(*v) || (isFirstAttempt && !r.p.isOutdated(r.step, v)) {
+			r.rememberStop(v.Name)
+		}
+	}
+}
+
 // stillDown returns the names of the instances that unsuccessful rollouts have stopped, and that have not come back.
 func (s *services) stillDown(service Service, doubt suspicion) (down []string) {
 	if doubt.StoppedSince == 0 {
@@ -70,9 +82,9 @@ func (s *services) stillDown(service Service, doubt suspicion) (down []string) {
 
 	keepsNames := doubt.KeepsNames
 	for _, name := range doubt.Stopped {
-		if _, isBack := s.named[serviceName{service.Name, name}]; isBack {
-			keepsNames = true
-		} else {
+		v, isLive := s.Named(service.Name, name)
+		keepsNames = keepsNames || (isLive && v.latestStart() > doubt.StoppedSince)
+		if !isLive {
 			down = append(down, name)
 		}
 	}
@@ -115,11 +127,13 @@ func (s *services) isIdle(p Rollout, service Service) bool {
 	if s.members.count(service.Name) > 0 {
 		return false
 	}
-	if p.RemembersStops && service.Replicas > 0 && !s.wasShutDown(service.Name) {
+
+	record, _ := s.records.get(service.Name)
+	wereAllRemoved := len(record.Highs) == 0 && record.Grants > 0
+	if p.RemembersStops && service.Replicas > 0 && !record.IsShutDown && !wereAllRemoved {
 		return false
 	}
 
-	record, _ := s.records.get(service.Name)
 	isDownSinceFailure := record.Suspicion != nil && s.missing(service) > 0
 	missesLost := slices.ContainsFunc(s.mayStillRun(service.Name), func(v Instance) bool { return s.missed(service, v) })
 	if isDownSinceFailure || missesLost {
@@ -134,22 +148,6 @@ func (s *services) isIdle(p Rollout, service Service) bool {
 	isRestarting := last.AwaitedUntil != 0 && !last.signalled()
 	wasAccepted := last.Counted && s.expected(service) == 0
 	return !isRestarting && (last.Crash == "" || wasAccepted)
-}
-
-// wasShutDown reports whether the instances of a service were removed on purpose, and none has taken their place since.
-func (s *services) wasShutDown(service string) (found bool) {
-	record, _ := s.records.get(service)
-	if len(record.Highs) == 0 {
-		return record.Grants > 0
-	}
-
-	// A shutdown cannot remove the instance of a host that is down, so that one is still counted.
-	s.rollouts.ascend(0, func(_ uint64, p Rollout) bool {
-		isShutdown := p.Rules.Intent == RolloutShutdown && p.State == RolloutSucceeded && slices.Contains(p.Rules.Services, service)
-		found = isShutdown && p.EndedAt >= record.Highs[len(record.Highs)-1].At
-		return !found
-	})
-	return found
 }
 
 // lastEnded returns the ended instances of a service that the state still has, the latest first.

@@ -14,7 +14,8 @@ type progress struct {
 	Overtaken   []string `cbor:"35,keyasint,omitempty" json:",omitempty"` // ids of starting instances for which no other may stand in
 	Stuck       []uint64 `cbor:"36,keyasint,omitempty" json:",omitempty"` // starts of the processes that have the release, and are outdated nevertheless
 
-	// StoppedNames has the instances that the step has stopped, and those of unsuccessful rollouts that were still down when it began.
+	// StoppedNames has the instances that the step has stopped, those that had a new release when it began, and those of
+	// unsuccessful rollouts that were still down then.
 	StoppedNames []string `cbor:"37,keyasint,omitempty" json:",omitempty"`
 }
 
