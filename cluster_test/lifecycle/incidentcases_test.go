@@ -248,6 +248,20 @@ func transactionsBlockOthers(s *scene) string {
 		s.t.Errorf("a plan warns of the privilege that transaction kill advises:\n%s", plan)
 	}
 
+	// The backup is not the reason why a writer waits for a locked table.
+	locker := admin(s.t, s.pair)
+	services.Exec(s.t, locker, s.named("LOCK TABLES @ WRITE"))
+	written = wait("UPDATE @ SET price = 13 WHERE id = 1")
+	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); {
+		if why := s.try("why").Output; strings.Contains(why, "connection "+backup+",") {
+			s.t.Fatalf("why blames a backup for LOCK TABLES:\n%s", why)
+		}
+	}
+	services.Exec(s.t, locker, "UNLOCK TABLES")
+	if err := <-written; err != nil {
+		s.t.Fatal(err)
+	}
+
 	altered := wait("ALTER TABLE plain ADD note TEXT")
 	s.expectEverywhere(notices, `quiesce_transactions_waiters{source="main"} `, "connection "+backup+",")
 	s.exec("KILL " + backup)

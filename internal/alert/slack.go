@@ -71,7 +71,10 @@ func (t *teller) groupOf(n Notice) string {
 			return had.group
 		}
 	}
-	return "cause " + n.Reason + n.Cause
+	if n.Kind == Need && n.Cause != "" { // such as a flushed Redis, which concerns all its caches at once
+		return "cause " + n.Cause
+	}
+	return "cache " + n.Mapping
 }
 
 // covers reports whether a notice is about a cache.

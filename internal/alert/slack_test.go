@@ -104,6 +104,19 @@ func TestSlack_OtherCausesAndFurtherCachesAreReported(t *testing.T) {
 	}
 }
 
+func TestSlack_CachesWithoutACommonCauseAreReportedApart(t *testing.T) {
+	t.Parallel()
+	var c channel
+	c.play(t, 30, func(second int) []Notice {
+		all := []Notice{{Kind: DeadLetter, Mapping: "a", Count: 1}, {Kind: DeadLetter, Mapping: "b", Count: 1}}
+		return all[second/20 : min(len(all), 1+second/10)]
+	})
+
+	if want := []string{" a ", " b ", "Resolved"}; !slices.EqualFunc(c.texts, want, strings.Contains) {
+		t.Errorf("got %q, want one message for each cache, and one for the end of the first", c.texts)
+	}
+}
+
 func TestSlack_LimitsAreObeyed(t *testing.T) {
 	t.Parallel()
 	c := channel{refusals: []string{"30"}}

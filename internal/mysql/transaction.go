@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -284,23 +285,32 @@ func (r *TransactionReader) read(ctx context.Context, statementsFrom time.Durati
 	return reading, err
 }
 
-// tableWaits finds the waits that INNODB_TRX does not show.
+// needsWholeTable matches the beginning of a statement that may have to wait for every transaction that has used a table.
+var needsWholeTable = regexp.MustCompile(`(?i)\b(alter|analyze|create|drop|flush|lock|optimize|rename|repair|truncate)\s`)
+
+// tableWaits finds the waits that INNODB_TRX does not show. A transaction holds up reads and writes of a table only through a statement
+// that needs all of it. Without such a statement, they wait for something else, such as LOCK TABLES, and the result is empty.
 func (r *TransactionReader) tableWaits(ctx context.Context) (map[uint64]time.Duration, error) {
-	rows, err := r.conn.QueryContext(ctx, "SELECT ID, TIME FROM information_schema.PROCESSLIST "+
+	rows, err := r.conn.QueryContext(ctx, "SELECT ID, TIME, LEFT(INFO, 500) FROM information_schema.PROCESSLIST "+
 		"WHERE STATE LIKE 'Waiting for % metadata lock' OR STATE = 'Waiting for table flush'")
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 
-	waits := map[uint64]time.Duration{}
+	waits, mayAwaitTransaction := map[uint64]time.Duration{}, false
 	for rows.Next() {
 		var thread uint64
 		var elapsed sql.NullInt64
-		if err := rows.Scan(&thread, &elapsed); err != nil {
+		var statement sql.NullString
+		if err := rows.Scan(&thread, &elapsed, &statement); err != nil {
 			return nil, err
 		}
 		waits[thread] = seconds(elapsed.Int64)
+		mayAwaitTransaction = mayAwaitTransaction || needsWholeTable.MatchString(statement.String)
+	}
+	if !mayAwaitTransaction {
+		clear(waits)
 	}
 	return waits, rows.Err()
 }
