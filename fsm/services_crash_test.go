@@ -42,7 +42,7 @@ func (d deployment) incarnation(id string) uint64 {
 }
 
 func (d deployment) crash(id string) {
-	d.do(FinishInstance{ID: id, Incarnation: d.incarnation(id), Left: true, Crash: "exit code 0"})
+	d.do(FinishInstance{ID: id, Incarnation: d.incarnation(id), Left: true, Crash: "exit code 0 (if that is on purpose, give quiesce run the flag --recycles)"})
 }
 
 func (d deployment) want(state RolloutState, why string, drains ...string) {
@@ -206,7 +206,7 @@ func TestCrashLoop_NeedsInstancesThatDieOneAfterAnother(t *testing.T) {
 		})},
 		{"a cron job ends well", false, thrice(func(s *State, i int) {
 			v := join(t, s, 10+i)
-			must(t, s, FinishInstance{ID: v.ID, Incarnation: v.Incarnation, Left: true, Crash: "exit code 0"})
+			must(t, s, FinishInstance{ID: v.ID, Incarnation: v.Incarnation, Left: true, Crash: "exit code 0 (if that is on purpose, give quiesce run the flag --recycles)"})
 		})},
 		{"three young instances are killed together", false, func(s *State) {
 			young := []Instance{join(t, s, 10), join(t, s, 11), join(t, s, 12)}
