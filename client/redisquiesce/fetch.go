@@ -197,8 +197,8 @@ func (c *Cache) Stats() CacheStats {
 // If load reads in a transaction that began before the call, its result is neither stored nor shared. Only the pools of
 // [client.App.OpenDB] can notice that; with any other pool, pass [Bypass].
 //
-// load gets a context with the values of the first caller's context. It ends when all callers have stopped waiting. So load may
-// outlive its own caller, and must not use a *gin.Context other than through that context.
+// load gets a context with the values of the first caller's context, and must pass it to each query. It ends when all callers have
+// stopped waiting. So load may outlive its own caller, and must not use a *gin.Context other than through that context.
 //
 // While the cluster is away, nothing removes old values. [Cache.Bounded] limits their age.
 func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load Load) ([]byte, error) {

@@ -25,6 +25,7 @@ type entry struct {
 	private  bool      // it was read in the caller's transaction, so nobody else may get it or its error
 	outage   bool      // the load has failed without learning the state of the row
 	canceled bool      // its loader may have returned a fallback, or a part of its rows, because its context has ended
+	cutOff   bool      // that end has interrupted a statement, which closes its connection
 
 	// These say where the value is cached, for an outer value that depends on it.
 	slot          string

@@ -316,7 +316,8 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 	l.served = &e
 
 	// A value that may be incomplete must hide neither a better one nor a closed connection.
-	if e.canceled && (l.needsRefresh() || joined.overtaken.Err() != nil || joined.loan.IsBorrowed()) {
+	hasBetterValue := l.needsRefresh() || joined.overtaken.Err() != nil
+	if (e.canceled && hasBetterValue) || (e.cutOff && joined.loan.IsBorrowed()) {
 		e.outage = true
 		return context.DeadlineExceeded
 	}

@@ -52,7 +52,6 @@ type valueType struct {
 	id          string // differs between versions of the type, and between lists of dependencies
 	allowsStale bool
 
-	usesPools    atomic.Bool  // a loader has been seen in the instance's pools
 	batchKeysMax atomic.Int64 // see fitBatches; 0 until a batch has inherited too many keys
 
 	swingsInSize  fallback // batches have overflowed more than once, so they do not grow

@@ -93,6 +93,7 @@ func (c *Cache) loadAll(ctx context.Context, requests []request, load batchLoade
 		e.loadedMs = loadedMs
 		e.private = private
 		e.canceled = s.canceled.Load()
+		e.cutOff = e.canceled && s.statements.HasConnection()
 		e.slot = requests[i].slot
 		e.tokenVersions = requests[i].tokenVersions
 		if requests[i].prefix != "" {
@@ -142,7 +143,7 @@ func (c *Cache) openScope(ctx context.Context, requests []request) (context.Cont
 
 // call runs the loader within its time limit, and returns its panic as an error.
 func (s *scope) call(ctx context.Context, load batchLoader) (entries []entry, err error) {
-	ctx, end := watch(ctx, s.cache.o.load)
+	ctx, end := watch(ctx, s.cache.o.load, s.requests[0].job.hasOwnersLoader())
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %v\n%s", errPanic, p, debug.Stack())
@@ -203,9 +204,6 @@ func (s *scope) finish(req *request, e *entry) {
 	defer s.mu.Unlock()
 	t := req.typed
 	s.warn(t, e)
-	if s.statements.HasQueried() {
-		t.usesPools.Store(true)
-	}
 
 	if req.job != nil && req.job.loadBatch != nil {
 		t.fitBatches(len(s.requests), &s.lineage)

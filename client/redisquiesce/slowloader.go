@@ -2,21 +2,25 @@ package redisquiesce
 
 // One rule covers all slow loaders. Where its parts conflict, the first one wins. The owner is the caller that started the load.
 //
-//  1. An owner whose loader uses, or may use, the owner's own connection waits for that loader. A successful Get never leaves that
-//     connection in use or broken.
+//  1. An owner waits for its loader, so that a successful Get never leaves the owner's connection in use or broken. Nothing can show
+//     that a loader does not use that connection: it may have it from a context or a variable, and from a pool that the SDK cannot see.
+//     Only a refresh, which must not hold up a stale value, is left behind unless the instance's pools have seen it on that connection.
 //  2. Any other caller takes another instance's value as soon as it is there (rival.go), and the loader runs on: canceling a query
 //     would close its connection.
-//  3. A complete value is stored, however late, while its lease lasts. It is discarded only if the end of its context can have changed it.
+//  3. A complete value is stored, however late, while its lease lasts. It is discarded only if the end of a context can have changed it.
 //
 //	the loader                                            the outcome
-//	has sent a statement on a connection older than it    1: the owner waits, also for a refresh, and gets the loader's failure
-//	was passed to Fetch, FetchMany or GetMany             1: the owner waits, because a closure may hold any connection
-//	has never been seen in the instance's pools           1: the owner waits, because the SDK cannot tell
-//	takes its connections from the instance's pools       2: the owner leaves, and the pools refuse its connection to the loader
-//	refreshes a stale value, and is not in the first row  2: the owner leaves with the stale value, and the pools refuse likewise
+//	is slower than that of another instance               1: the owner waits, and gets an error if its time is up
+//	uses the instance's pools, and then GORM or sql.Open  1: likewise, because one query says nothing about the next
+//	fails or times out, and another instance has stored   1: the owner gets the failure, which may have closed its connection
+//	is interrupted on a connection older than it          1: the owner gets an error, even if the loader overlooks it
+//	reads on such a connection, and outlasts LoadFor      1: the owner gets the value, because the connection is intact
+//	refreshes a stale value on such a connection          1: the owner waits, and gets the loader's failure
+//	refreshes a stale value otherwise                     2: the owner leaves, and the pools refuse its connection to the loader
 //	belongs to a job that the caller has joined           2: that caller leaves
 //	ignores its context, and hangs                        2: new callers start a new load (overdue.go)
 //	reads its row, and renders beyond its context's end   3: the value is stored
+//	does so after the call that has passed it in is over  3: the value is discarded, because a closure may use that call's context too
 //	has noticed that end, as by an interrupted query      3: the value is discarded, and so is one that is built from it
 //	has asked for its deadline, and outlasts it           3: the value is discarded, because a socket may have timed out
 
@@ -28,15 +32,7 @@ import (
 
 // awaitAsOwner returns when the job is done, or its owner may or must leave. For a refresh, ctx ends before the owner's time is up.
 func (j *job) awaitAsOwner(ctx context.Context, timeIsUp <-chan struct{}) {
-	select {
-	case <-j.done.Done():
-	case <-ctx.Done():
-	case <-j.overtaken.Done():
-		if !j.releaseOwner() {
-			j.awaitDone(ctx.Done())
-		}
-	}
-
+	j.awaitDone(ctx.Done())
 	if !j.loan.End() {
 		j.awaitDone(timeIsUp)
 	}
@@ -49,12 +45,9 @@ func (j *job) awaitDone(limit <-chan struct{}) {
 	}
 }
 
-// releaseOwner reports whether the loader is known not to use its owner's connection. From then on, it cannot begin to.
-func (j *job) releaseOwner() bool {
-	asked, running := j.tasks[0].asked, j.running.Load()
-	isCachesLoader := !j.inline && asked.isTyped()
-	hasQueried := running != nil && running.statements.HasQueried()
-	return isCachesLoader && (hasQueried || asked.typed.usesPools.Load()) && j.loan.End()
+// hasOwnersLoader reports whether the owner has passed the loader to its call, as to Fetch. j may be nil.
+func (j *job) hasOwnersLoader() bool {
+	return j != nil && (j.loadBatch != nil || !j.tasks[0].asked.isTyped())
 }
 
 // winner returns the task or its rival, whichever has the result for a caller that has stopped waiting. It returns nil if neither has.
@@ -64,11 +57,12 @@ func (t *task) winner(isOwner bool) *task {
 	isDone := j.done.Err() != nil
 	rivalServes := j.overtaken.Err() != nil
 
-	if rivalServes && isOwner && !j.releaseOwner() {
+	if rivalServes && isOwner {
 		// The rival's result is the one in Redis, on which an outer value can depend. But the owner expects that of a loader that it has
 		// passed in, and must learn of a failure that may have closed its connection.
-		isOwnersLoader := j.loadBatch != nil || !t.asked.isTyped()
-		rivalServes = isDone && j.private.Err() == nil && (t.next != stepDone || (!isOwnersLoader && t.result.isVerdict()))
+		hasVerdict := isDone && t.next == stepDone && t.result.isVerdict()
+		mayLeave := (isDone && t.next != stepDone) || (j.needsExtra && !j.loan.IsBorrowed())
+		rivalServes = j.private.Err() == nil && ((hasVerdict && !j.hasOwnersLoader()) || (!hasVerdict && mayLeave))
 	}
 
 	switch {
@@ -84,13 +78,14 @@ func (t *task) winner(isOwner bool) *task {
 // one. So when the context ends, one value is sent on the channel before it is closed. If nobody receives it, nobody has noticed.
 type watchedContext struct {
 	context.Context
-	done           chan struct{}
-	toldOfDeadline atomic.Bool
+	done                   chan struct{}
+	isUsed, toldOfDeadline atomic.Bool
 }
 
 // watch returns the context for a loader, and a function that ends it and reports whether an earlier end can have changed the result.
-func watch(ctx context.Context, limit time.Duration) (_ context.Context, end func() bool) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// A closure may also hold its caller's context, which cannot be watched. If it uses contexts at all, it may have noticed that one's end.
+func watch(callers context.Context, limit time.Duration, mayHoldCallers bool) (_ context.Context, end func() bool) {
+	ctx, cancel := context.WithTimeout(callers, limit)
 	w := &watchedContext{Context: ctx, done: make(chan struct{})}
 	returned, received := make(chan struct{}), make(chan bool, 1)
 	context.AfterFunc(ctx, func() {
@@ -105,11 +100,14 @@ func watch(ctx context.Context, limit time.Duration) (_ context.Context, end fun
 
 	return w, func() bool {
 		deadline, _ := ctx.Deadline()
-		socketMayHaveTimedOut := w.toldOfDeadline.Load() && !time.Now().Before(deadline)
+		isLate := !time.Now().Before(deadline) // a socket may time out before the context does
+		callersDeadline, _ := callers.Deadline()
+		callersHaveLeft := callers.Err() != nil || (callersDeadline.Equal(deadline) && isLate)
 		hadEnded := ctx.Err() != nil
 		close(returned)
 		cancel()
-		return (<-received && hadEnded) || socketMayHaveTimedOut
+		mayHaveNoticedCallers := mayHoldCallers && w.isUsed.Load() && callersHaveLeft
+		return (<-received && hadEnded) || (w.toldOfDeadline.Load() && isLate) || mayHaveNoticedCallers
 	}
 }
 
@@ -124,6 +122,7 @@ func (w *watchedContext) Done() <-chan struct{} {
 }
 
 func (w *watchedContext) Err() error {
+	w.isUsed.Store(true)
 	err := w.Context.Err()
 	if err != nil {
 		<-w.done

@@ -72,6 +72,24 @@ func (w *slowWorld) pin(pool *sql.DB) *sql.Conn {
 	return pinned
 }
 
+// pinUnseen returns a connection of a pool that the SDK does not see.
+func (w *slowWorld) pinUnseen() *sql.Conn {
+	plain, err := sql.Open("mysql", services.Require(w.T).MySQLDSN)
+	must(w.T, err)
+	w.Cleanup(func() { _ = plain.Close() })
+	return w.pin(plain)
+}
+
+// afterPoolQuery returns a loader that runs a query in the instance's pool before it calls another loader.
+func (w *slowWorld) afterPoolQuery(load loader) loader {
+	return func(ctx context.Context, id int) (int64, error) {
+		if _, err := selectSeven(ctx, w.pool); err != nil {
+			return 0, err
+		}
+		return load(ctx, id)
+	}
+}
+
 func (w *slowWorld) pause() {
 	close(w.paused)
 	select {
@@ -155,11 +173,21 @@ func TestSlowLoader_ThatMayUseItsCallersConnectionIsAwaited(t *testing.T) {
 				return selectSeven(ctx, tx)
 			}
 		}},
-		"a pool that the SDK does not see": {getUnbounded, func(w *slowWorld) loader {
-			plain, err := sql.Open("mysql", services.Require(w.T).MySQLDSN)
+		"a pool that the SDK does not see": {getUnbounded, func(w *slowWorld) loader { return w.pausingAmidRows(w.pinUnseen()) }},
+		"the instance's pool, and then one that the SDK does not see": {getUnbounded, func(w *slowWorld) loader {
+			return w.afterPoolQuery(w.pausingAmidRows(w.pinUnseen()))
+		}},
+		"a pinned connection with the caller's context, as in GORM": {getUnbounded, func(w *slowWorld) loader {
+			load := w.pausingAmidRows(w.pin(w.pool))
+			return w.afterPoolQuery(func(_ context.Context, id int) (int64, error) { return load(w.Context(), id) })
+		}},
+		"a transaction with the caller's context, used late": {getUnbounded, func(w *slowWorld) loader {
+			tx, err := w.pool.BeginTx(w.Context(), nil)
 			must(w.T, err)
-			w.Cleanup(func() { _ = plain.Close() })
-			return w.pausingAmidRows(w.pin(plain))
+			return w.afterPoolQuery(func(context.Context, int) (int64, error) {
+				w.pause()
+				return selectSeven(w.Context(), tx)
+			})
 		}},
 		"the loader of a Fetch": {fetchFirst, usesPool},
 		"a batch loader":        {getWithBatchLoader, usesPool},
@@ -191,23 +219,26 @@ func TestSlowLoader_ThatMayUseItsCallersConnectionIsAwaited(t *testing.T) {
 	}
 }
 
-func TestSlowLoader_ThatUsesThePoolRunsOnWhileItsCallerTakesTheOtherValue(t *testing.T) {
+func TestSlowLoader_ThatOutlastsItsCallerIsRefusedThatCallersConnection(t *testing.T) {
 	t.Parallel()
 	for name, read := range map[string]read{"Get": getUnbounded, "a nested Get": getNested} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newSlowWorld(t)
 			pinned := w.pin(w.pool)
+			ctx, timeIsUp := context.WithCancel(t.Context())
+			defer timeIsUp()
 			var errPool, errPinned error
 			returned := make(chan struct{})
-			waiter := w.overtake(t.Context(), read, func(ctx context.Context, id int) (int64, error) {
+			waiter := w.overtake(ctx, read, func(ctx context.Context, id int) (int64, error) {
 				defer close(returned)
 				_, _ = w.pausingAfter(w.pool)(ctx, id)
 				_, errPool = selectSeven(ctx, w.pool)
 				_, errPinned = selectSeven(ctx, pinned)
 				return 0, nil
 			})
-			store{T: t}.wantResult(waiter, "7", "the waiter")
+			timeIsUp()
+			<-waiter
 
 			close(w.goesOn)
 			<-returned
@@ -323,5 +354,79 @@ func TestSlowLoader_ValueIsStoredUnlessTheEndOfItsContextCanHaveChangedIt(t *tes
 				}
 			})
 		}
+	}
+}
+
+func TestSlowLoader_OnItsCallersConnectionFailsOnlyIfAStatementWasInterrupted(t *testing.T) {
+	t.Parallel()
+	for query, wantErr := range map[string]error{"DO 1": nil, "DO SLEEP(5)": context.DeadlineExceeded} {
+		t.Run(query, func(t *testing.T) {
+			t.Parallel()
+			const loadFor = 2 * time.Second
+			w := newSlowWorld(t)
+			tx, err := w.pool.BeginTx(t.Context(), nil)
+			must(t, err)
+
+			cache := newCache(t, w.server.Client, redisquiesce.LoadFor(loadFor), redisquiesce.LeaseFor(time.Hour))
+			var errQuery error
+			n, err := getUnbounded(redisquiesce.Bypass(t.Context()), t, cache, "n:", func(ctx context.Context, _ int) (int64, error) {
+				ctx, cancel := context.WithTimeout(ctx, time.Minute)
+				defer cancel()
+				_, errQuery = tx.ExecContext(ctx, query)
+				time.Sleep(loadFor + shortBound)
+				return 7, nil
+			})
+			if wantErr == nil && errQuery != nil {
+				t.Skip("the machine was so slow that the query has met the end of the context")
+			}
+
+			if !errors.Is(err, wantErr) || (err == nil && n != int64(7)) {
+				t.Errorf("got %v and the error %v, want 7 or the error %v", n, err, wantErr)
+			}
+			if errCommit := tx.Commit(); (errCommit == nil) != (wantErr == nil) {
+				t.Errorf("the commit returns %v after a Get that has returned %v", errCommit, err)
+			}
+		})
+	}
+}
+
+func TestSlowLoader_ThatOutlastsItsCallerIsStoredUnlessItMayHaveUsedThatCallersContext(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		read       read
+		wantStored bool
+	}{"Get": {getUnbounded, true}, "Fetch": {fetchFirst, false}, "a batch loader": {getWithBatchLoader, false}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newSlowWorld(t)
+			request, timeIsUp := context.WithCancel(t.Context())
+			defer timeIsUp()
+
+			returned := make(chan struct{})
+			go func() {
+				defer close(returned)
+				_, _ = c.read(request, t, w.cache, "n:", func(ctx context.Context, _ int) (int64, error) {
+					n, err := selectSeven(ctx, w.pool)
+					time.Sleep(shortBound) // in which the goroutines of that query stop watching the context
+					w.pause()
+					if !c.wantStored {
+						_, _ = selectSeven(request, w.pool) // an optional part of the value
+					}
+					return n, err
+				})
+			}()
+			store{T: t}.wait("the first query", w.paused)
+			timeIsUp()
+			if name != "a batch loader" { // it runs in its caller's goroutine
+				<-returned
+			}
+			close(w.goesOn)
+			<-returned
+
+			harness.Until(t, "the lease to end", func() bool { return w.server.Do("HEXISTS", cacheGuardOf("n:1"), "l") == int64(0) })
+			if isStored := w.server.Do("EXISTS", "n:1") == int64(1); isStored != c.wantStored {
+				t.Errorf("the value is stored: %t, want %t", isStored, c.wantStored)
+			}
+		})
 	}
 }
