@@ -55,6 +55,7 @@ type Client struct {
 	keys           *keys
 	outage         *outage
 	log            *slog.Logger
+	silent         bool             // it has no logger, so only an error can tell of a refusal
 	now            func() time.Time // leaseNow outside tests
 	requestTimeout time.Duration
 	retryFor       time.Duration
@@ -103,6 +104,7 @@ func New(c Config) (*Client, error) {
 	}
 	if cl.log == nil {
 		cl.log = slog.New(slog.DiscardHandler)
+		cl.silent = true
 	}
 	cl.life, cl.end = context.WithCancelCause(context.Background())
 	nodes.startProbe = func(at *node) { cl.joined.Go(func() { cl.probe(at) }) }

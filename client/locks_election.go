@@ -26,6 +26,7 @@ type Election struct {
 //
 // It logs and retries whatever an operator can fix, such as a refused access token. It fails only if ctx ends, the instance
 // or the session has ended, or the arguments are invalid. With NoWait, WaitAtMost or FailOnDeadlock, it fails as those say.
+// A Client without a Logger returns every refusal, because nobody would learn why it waits.
 func (e *Election) Campaign(ctx context.Context, value string, opts ...LockOption) (*Leadership, error) {
 	opts = append(slices.Clip(opts), Value(value))
 	var warnings sparse
@@ -52,9 +53,10 @@ func (e *Election) mayTryAgain(ctx context.Context, err error, opts []LockOption
 	c := e.locking.client
 	o, _ := c.lockOptions(ctx, opts) // err has the same error
 	isCallersChoice := o.limited || errors.As(err, new(*DeadlockError))
-	isCallersMistake := errors.Is(err, ErrLockOptions) || invalidRequest(err)
+	leadsAlready := o.owned && errors.Is(err, refusal(api.CodeLockHeld))
+	isCallersMistake := leadsAlready || errors.Is(err, ErrLockOptions) || invalidRequest(err)
 	isOver := ctx.Err() != nil || c.life.Err() != nil || errors.Is(err, ErrStopping)
-	if isCallersChoice || isCallersMistake || isOver || c.local != nil {
+	if isCallersChoice || isCallersMistake || isOver || c.silent || c.local != nil {
 		return false
 	}
 

@@ -24,7 +24,8 @@ const eventBytes = 64 << 10
 // Observe iterates over the leaders of an election: first the present one, or a Leader without a session if there is
 // none, then each change. If changes follow each other quickly, only the last one is certain to be seen. Observe
 // reconnects when nodes fail, and waits while none can be reached. It logs and retries a refusal that an operator can
-// fix. It ends when the loop does, or with an error: the end of ctx, or an invalid name.
+// fix. It ends when the loop does, or with an error: the end of ctx, or an invalid name. A Client without a Logger
+// ends with every refusal, because nobody would learn why it waits.
 //
 //	for leader, err := range c.Observe(ctx, "scheduler") {
 //		if err != nil {
@@ -42,6 +43,7 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 		var warnings sparse
 		for attempt := 1; ; attempt++ {
 			err := o.stream(ctx)
+			var refused *Error
 			switch {
 			case o.left:
 				return
@@ -49,7 +51,7 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 				yield(Leader{}, fmt.Errorf("observe %q: %w", election, context.Cause(ctx)))
 				return
 			case errors.As(err, new(*failure)):
-			case invalidRequest(err), !errors.As(err, new(*Error)):
+			case c.silent, invalidRequest(err), !errors.As(err, &refused), isTooLong(refused):
 				yield(Leader{}, fmt.Errorf("observe %q: %w", election, err))
 				return
 			case warnings.next(unheardEvery) > 0:
@@ -62,6 +64,11 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 			_ = pause(ctx, backoff(attempt)) // if ctx ends, the next iteration notices
 		}
 	}
+}
+
+// isTooLong reports whether a request was refused for the length of its URL. The HTTP server does that itself, so there is no code.
+func isTooLong(refused *Error) bool {
+	return refused.Status == http.StatusRequestHeaderFieldsTooLarge || refused.Status == http.StatusRequestURITooLong
 }
 
 // observer is one loop over the leaders of an election, which may use several connections.
