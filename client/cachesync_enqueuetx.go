@@ -3,10 +3,10 @@ package client
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"sync"
 
@@ -32,16 +32,18 @@ type Execer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
 
-// isPool reports whether each statement may get another connection, and is committed at once. It recognizes a sql.DB, the types that
-// embed one, and GORM's pool of prepared statements.
+// isPool reports whether each statement is certain to be committed at once. That is known only of the pools of database/sql, this
+// package, sqlx and GORM: another type that embeds a pool may send its statements to a transaction.
 func isPool(db Execer) bool {
-	switch db.(type) {
-	case driver.Tx:
-		return false
-	case interface{ Stats() sql.DBStats }, interface{ GetDBConn() (*sql.DB, error) }:
+	switch fmt.Sprintf("%T", db) {
+	case "*sql.DB", "*sqlx.DB":
 		return true
+	case "*gorm.PreparedStmtDB":
+		inner, _ := reflect.ValueOf(db).Elem().FieldByName("ConnPool").Interface().(Execer)
+		return isPool(inner)
 	}
-	return false
+	_, isOwn := db.(*DB)
+	return isOwn
 }
 
 // EnqueueTx writes events into the outbox table of the transaction's own database, without contacting the cluster. The

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gin-gonic/gin"
+	"github.com/jmoiron/sqlx"
 	"gorm.io/driver/mysql"
 	"gorm.io/gorm"
 	"gorm.io/gorm/logger"
@@ -88,6 +89,13 @@ func TestGORM_TransactionsTakeFencesAndEvents(t *testing.T) {
 		_, err = app.EnqueueTx(w.Context(), db.Statement.ConnPool, "main", client.Change{Mapping: "products", PK: 1})
 		if !errors.Is(err, client.ErrNoTransaction) {
 			w.Errorf("an event outside a transaction: %v", err)
+		}
+
+		pool, err := db.DB()
+		must(w, err)
+		_, err = app.EnqueueTx(w.Context(), sqlx.NewDb(pool, "mysql"), "main", client.Change{Mapping: "products", PK: 1})
+		if !errors.Is(err, client.ErrNoTransaction) {
+			w.Errorf("an event in the pool of sqlx: %v", err)
 		}
 	})
 }

@@ -147,6 +147,28 @@ func TestEnqueueTx_RefusesAPoolAndTakesAConnectionWithATransaction(t *testing.T)
 	}
 }
 
+// routingDB is a pool that sends its statements to the present transaction, as transaction managers do.
+type routingDB struct {
+	*sql.DB
+	tx *sql.Tx
+}
+
+func (r routingDB) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	return r.tx.ExecContext(ctx, query, args...)
+}
+
+func TestEnqueueTx_TakesAWrapperOfAPoolThatUsesATransaction(t *testing.T) {
+	pool.Parallel(t)
+	w := newTxWorld(t)
+	tx := w.begin()
+	_, err := w.app.EnqueueTx(t.Context(), routingDB{w.db.DB, tx}, quiescetest.Source, order(1))
+	must(t, err)
+	must(t, tx.Commit())
+	if rows := w.outbox(); !slices.Equal(rows, []string{`orders ["1"] - -`}) {
+		t.Errorf("the outbox has %q, want the event", rows)
+	}
+}
+
 func TestEnqueueTx_ManyEventsAreFewStatementsAndBounded(t *testing.T) {
 	pool.Parallel(t)
 	w := newTxWorld(t)
