@@ -3,6 +3,7 @@ package libraries
 import (
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -88,6 +89,17 @@ func lastSuccessOf(s *service) int64 {
 	seconds, err := strconv.ParseFloat(match[1], 64)
 	must(s.t, err)
 	return int64(seconds)
+}
+
+func TestCronExample_RefusesAnIntervalWhoseTimesDifferBetweenInstances(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	nodes := harness.Start(t, harness.Options{Nodes: 1})
+	variables := append(nodes.Env(), "SCHEDULE=@every 5s", "ADDR="+harness.FreeAddr(t))
+	shop := harness.Exec(t, harness.Build(t, "", cronExample), filepath.Join(t.TempDir(), "log"), variables)
+	if code := shop.Wait(t, patient); code != 1 || !strings.Contains(shop.Output(), "fixed times") {
+		t.Errorf("the exit code is %d, want 1 and the advice to use fixed times:\n%s", code, shop.Output())
+	}
 }
 
 // The instances are stopped one by one. The second and the third have to wait for the disruption budget first, and serve meanwhile.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log"
 	"net/http"
 	"os"
@@ -44,13 +45,21 @@ type job func(ctx context.Context, due time.Time) error
 
 // schedule runs a job at the times of a crontab line, until the instance stops.
 func schedule(app *client.App, name, spec string, work job) error {
+	times, err := cron.NewParser(cron.Second | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor).Parse(spec)
+	if err != nil {
+		return err
+	}
+	if _, isInterval := times.(cron.ConstantDelaySchedule); isInterval {
+		return fmt.Errorf("the schedule %q counts from the start of each instance, so each would run the job; use fixed times", spec)
+	}
+
 	var lastSuccess atomic.Int64
 	app.Gauge("job_last_success_timestamp_seconds", "When a job last succeeded on this instance, or 0.",
 		func() float64 { return float64(lastSuccess.Load()) }, "name", name)
 
 	return app.Go(name, func(ctx context.Context) error {
-		scheduler := cron.New(cron.WithSeconds(), cron.WithChain(cron.Recover(cron.DefaultLogger)))
-		_, err := scheduler.AddFunc(spec, func() {
+		scheduler := cron.New(cron.WithChain(cron.Recover(cron.DefaultLogger)))
+		scheduler.Schedule(times, cron.FuncJob(func() {
 			due := scheduler.Entries()[0].Prev.UTC()
 			switch ran, err := runOnce(ctx, app, name, due, work); {
 			case err != nil:
@@ -58,10 +67,7 @@ func schedule(app *client.App, name, spec string, work job) error {
 			case ran:
 				lastSuccess.Store(time.Now().Unix())
 			}
-		})
-		if err != nil {
-			return err
-		}
+		}))
 
 		scheduler.Start()
 		<-ctx.Done()
