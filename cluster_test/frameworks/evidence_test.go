@@ -285,3 +285,20 @@ func TestAdopt_KeyInAnotherCaseIsInvalidatedAndHoldsUpBarriers(t *testing.T) {
 	w.awaitBarrier("products", nil)
 	w.wantKept("slug:LAMP-8")
 }
+
+func TestAdopt_KeyInAnotherCaseTakesNoKeptKeyWithIt(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	drafts := []string{"draft:LAMP-7", "draft:lamp-7"}
+	for _, key := range append(drafts, "slug:LAMP-7") {
+		w.set(key, pickle(7))
+	}
+	w.want("quiesce cache adopt products --target cache --key 'slug:{slug}' --key 'draft:{slug}' --keep 'draft:*'", 0)
+	w.await("quiesce cache status products", 0, "--accept-spellings")
+
+	// A true barrier follows any event that the scan has caused.
+	w.want("quiesce cache add products --accept-spellings", 0)
+	w.awaitBarrier("products", nil)
+	w.wantKept(drafts...)
+}

@@ -151,6 +151,8 @@ func (a *addition) needsPerson(cache api.Cache) bool {
 		return true
 	case spottedOrphan(cache): // it holds nothing up if it may be another program's
 		return a.spec.OwnsPrefix
+	case cache.Reason == api.CacheRowsNotComparable: // a group without a key reads as empty, and holds up the barriers
+		return a.spec.Group != nil && a.spec.Fills()
 	case cache.Reason == api.CacheKeysDiffer:
 		return cache.Example != nil
 	}

@@ -50,13 +50,20 @@ func (o *OutboxSource) Truncations(ctx context.Context) (count string, err error
 // mayTruncate matches each TRUNCATE statement, also after a comment, but not a call of the function with that name.
 var mayTruncate = regexp.MustCompile("(?i)truncate[\\s`\"/*#-]")
 
-// IsTruncating reports whether a TRUNCATE may be running. Without PROCESS, the account sees only its own sessions.
-func (o *OutboxSource) IsTruncating(ctx context.Context) (found bool, err error) {
-	const question = "SELECT INFO AS statement FROM information_schema.PROCESSLIST WHERE INFO LIKE '%truncate%'"
+// isTruncate matches only such statements.
+var isTruncate = regexp.MustCompile(`(?is)^\s*(/\*.*?\*/\s*)?truncate\b`)
+
+// Truncating reports whether a TRUNCATE may be running, and how many certainly still wait for their table's lock. Without PROCESS,
+// the account sees only its own sessions.
+func (o *OutboxSource) Truncating(ctx context.Context) (mayRun bool, waiting int, err error) {
+	const question = "SELECT INFO AS statement, STATE AS state FROM information_schema.PROCESSLIST WHERE INFO LIKE '%truncate%'"
 	err = o.source.eachVia(ctx, o.source.pool, question, nil, func(cell map[string]string) {
-		found = found || mayTruncate.MatchString(cell["statement"])
+		mayRun = mayRun || mayTruncate.MatchString(cell["statement"])
+		if cell["state"] == "Waiting for table metadata lock" && isTruncate.MatchString(cell["statement"]) {
+			waiting++
+		}
 	})
-	return found, err
+	return mayRun, waiting, err
 }
 
 // Of returns the ids of a table as one text, or "" if they are not known.

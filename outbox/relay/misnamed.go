@@ -68,7 +68,7 @@ func (m *mover) noteMisnamed(ctx context.Context, out *sorted, rows []mysql.Outb
 		mayHaveTwinElsewhere := (len(rows) == m.limit || m.isWithinBacklog) && likeness != likeEmbeddedTable
 		for _, cache := range meant {
 			for _, lone := range unreported(rows, row.Mapping, cache) {
-				if mayHaveTwinElsewhere && m.reportTo(ctx, out, cache, lone) {
+				if mayHaveTwinElsewhere && m.reportTo(ctx, out, cache, likeness, lone) {
 					m.state.noteUnknown(row.Mapping)
 					continue
 				}
@@ -82,11 +82,18 @@ func (m *mover) noteMisnamed(ctx context.Context, out *sorted, rows []mysql.Outb
 	}
 }
 
-// reportTo adds the events that a row would cause if it named a cache, and reports whether its keys are valid there. The cache then
-// misses nothing, whether it was meant or not, and an unnecessary event does no harm.
-func (m *mover) reportTo(ctx context.Context, out *sorted, cache string, row mysql.OutboxRow) bool {
+// reportTo adds the events that a row would cause if it named a cache, and reports whether the cache then misses nothing, whether it
+// was meant or not. An event deletes its keys even if they have no row, so it adds none if they may be other data.
+func (m *mover) reportTo(ctx context.Context, out *sorted, cache string, likeness resemblance, row mysql.OutboxRow) bool {
 	row.Mapping = cache
-	refs, err := m.rowsOf(ctx, m.mappings([]mysql.OutboxRow{row}), row)
+	records := m.mappings([]mysql.OutboxRow{row})
+	spec := mapping.SpecOf(records[cache].Spec)
+	mayBeOfAnotherTable := likeness < likeTable
+	if len(spec.Keep) > 0 || (mayBeOfAnotherTable && !spec.OwnsPrefix) {
+		return false
+	}
+
+	refs, err := m.rowsOf(ctx, records, row)
 	out.add(refs)
 	return err == nil
 }

@@ -21,8 +21,9 @@ import (
 const (
 	caseSliceFor    = 500 * time.Millisecond
 	caseRestMin     = 6 * time.Second
-	caseRestFactor  = 10          // a rest lasts at least this many times as long as the look before it
-	caseReportedFor = time.Minute // at least, because the application will probably store such a key again
+	caseRestIfClean = 30 * time.Second // after a whole scan without a finding
+	caseRestFactor  = 10               // a rest lasts at least this many times as long as the look before it
+	caseReportedFor = time.Minute      // at least, because the application will probably store such a key again
 )
 
 // caseScan is the progress of that scan.
@@ -55,8 +56,8 @@ func (s *Scout) OtherSpelling(m fsm.Mapping) string {
 
 // scanCases takes one look.
 func (s *Scout) scanCases(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, x *caseScan) {
-	began := time.Now()
-	defer func() { x.due = time.Now().Add(max(tempo.Of(caseRestMin), caseRestFactor*time.Since(began))) }()
+	began, rest := time.Now(), caseRestMin
+	defer func() { x.due = time.Now().Add(max(tempo.Of(rest), caseRestFactor*time.Since(began))) }()
 
 	var candidates []string
 	take := func(keys []string) bool {
@@ -84,6 +85,12 @@ func (s *Scout) scanCases(ctx context.Context, target *rediscache.Target, m fsm.
 	x.suspects = suspects
 	x.cursor = cursor
 	x.conclude(confirmed, ended)
+	if ended {
+		x.finder = nil // the table may have grown too large for a lookup without an index
+	}
+	if ended && x.example == "" && len(suspects) == 0 {
+		rest = caseRestIfClean
+	}
 
 	s.mu.Lock()
 	s.misspelled[m.Name] = misspelling{index: m.Index, key: x.example}
@@ -134,17 +141,19 @@ func (s *Scout) misspelledAmong(ctx context.Context, target *rediscache.Target, 
 	return keysWhose(ctx, target, found, func(value mapping.Actual) bool { return isRemovable(rule, value) })
 }
 
-// invalidate enqueues an event for each key, as if a row had its spelling. So pauses and claims hold as for any change.
+// invalidate enqueues an event for each key, as if a row had its spelling. So pauses and claims hold as for any change. An event also
+// removes the keys of the other templates. If one of them is under keep, the key is only reported.
 func (s *Scout) invalidate(ctx context.Context, m fsm.Mapping, rule *mapping.Mapping, keys []string) {
-	if len(keys) == 0 {
+	var rows []fsm.RowRef
+	for _, key := range keys {
+		if tuple, _ := rule.Parse(key); !slices.ContainsFunc(rule.DeliveredKeys(tuple), rule.Spec().Keeps) {
+			rows = append(rows, fsm.RowRef{Mapping: m.Name, PK: rule.EventKey(tuple)})
+		}
+	}
+	if len(rows) == 0 {
 		return
 	}
 
-	var rows []fsm.RowRef
-	for _, key := range keys {
-		tuple, _ := rule.Parse(key)
-		rows = append(rows, fsm.RowRef{Mapping: m.Name, PK: rule.EventKey(tuple)})
-	}
 	events := fsm.EventsOf(rows)
 	events.Drop = true
 	_, _ = leader.Propose(ctx, s.log, proposeWithin, events) // after a failure, the next scan meets the keys again

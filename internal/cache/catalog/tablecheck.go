@@ -47,7 +47,7 @@ type checkedTriggers interface {
 	Triggers(ctx context.Context, spec mysql.TriggerSpec) (mysql.TriggerState, error)
 	Storage(ctx context.Context) (mysql.Storage, error)
 	Truncations(ctx context.Context) (count string, err error)
-	IsTruncating(ctx context.Context) (bool, error)
+	Truncating(ctx context.Context) (mayRun bool, waiting int, err error)
 }
 
 type fingerprinted interface {

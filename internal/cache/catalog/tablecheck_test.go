@@ -35,7 +35,7 @@ func (w *tableWorld) Triggers(context.Context, mysql.TriggerSpec) (mysql.Trigger
 
 func (*tableWorld) Storage(context.Context) (mysql.Storage, error) { return mysql.Storage{}, nil }
 func (*tableWorld) Truncations(context.Context) (string, error)    { return "0", nil }
-func (*tableWorld) IsTruncating(context.Context) (bool, error)     { return false, nil }
+func (*tableWorld) Truncating(context.Context) (bool, int, error)  { return false, 0, nil }
 func (*tableWorld) Fingerprint(context.Context) (string, error)    { return "", nil }
 
 func TestTableChecks_SayOnceThatTriggersAreLostAndReconcileWhatWasMissed(t *testing.T) {

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -95,10 +96,19 @@ func (c *TableChecks) lookForTruncations(ctx context.Context, source, knownCount
 		return count, nil
 	}
 
-	isRunning, err := outbox.IsTruncating(ctx)
+	isRunning, waiting, err := outbox.Truncating(ctx)
 	if err != nil {
 		return "", err
 	}
+
+	// If all further statements still wait for their locks, as behind a backup, no table has changed, and a reading would wait too.
+	// The second count shows that none of them has begun after the first.
+	if known, err := strconv.Atoi(knownCount); err == nil && count == strconv.Itoa(known+waiting) {
+		if again, err := outbox.Truncations(ctx); err == nil && again == count {
+			return knownCount, nil
+		}
+	}
+
 	if err := c.readIDs(ctx, source); err != nil || isRunning {
 		return "", err
 	}

@@ -165,7 +165,7 @@ func TestTruncations_ThatHaveWaitedForALockAreSeenToo(t *testing.T) {
 		truncated <- err
 	}()
 	harness.Until(t, "the TRUNCATE waits", func() bool {
-		isRunning, _ := c.outbox.IsTruncating(t.Context())
+		isRunning, _, _ := c.outbox.Truncating(t.Context())
 		return isRunning
 	})
 
@@ -183,6 +183,45 @@ func TestTruncations_ThatHaveWaitedForALockAreSeenToo(t *testing.T) {
 	c.awaitLook()
 	if c.isChecked() {
 		t.Error("after the TRUNCATE, the cache still counts as checked")
+	}
+}
+
+func TestTruncations_ThatStillWaitHoldUpNoLookAndHideNoOther(t *testing.T) {
+	t.Parallel()
+	dsn := services.Own(t).MySQLDSN
+	c := newCheckedCache(t, dsn)
+	c.exec("CREATE TABLE other (id INT PRIMARY KEY)")
+	c.serveLooks()
+	c.awaitLook()
+
+	backup, err := services.Open(t, dsn).Begin()
+	c.check(err)
+	defer backup.Rollback()
+	services.Exec(t, backup, "SELECT * FROM other")
+	truncated := make(chan error, 1)
+	go func() {
+		_, err := services.Open(t, dsn).Exec("TRUNCATE other")
+		truncated <- err
+	}()
+	harness.Until(t, "the TRUNCATE waits", func() bool {
+		_, waiting, _ := c.outbox.Truncating(t.Context())
+		return waiting == 1
+	})
+
+	readings := c.counted.readings.Load()
+	c.awaitLook()
+	if got := c.counted.readings.Load() - readings; got != 0 || !c.isChecked() {
+		t.Errorf("beside a waiting TRUNCATE, a look has read the ids %d times, and the cache is checked: %t", got, c.isChecked())
+	}
+
+	c.exec("TRUNCATE t")
+	c.checks.LookForTruncations("s", time.Now())
+	harness.Until(t, "a look reads the ids", func() bool { return c.counted.readings.Load() > readings })
+	c.check(backup.Rollback())
+	c.check(<-truncated)
+	c.awaitLook()
+	if c.isChecked() {
+		t.Error("after its own TRUNCATE, the cache still counts as checked")
 	}
 }
 
