@@ -192,7 +192,7 @@ func retryAfter(header string) time.Duration {
 	if at, err := http.ParseTime(header); err == nil {
 		wait = time.Until(at)
 	}
-	return min(wait, time.Hour)
+	return min(wait, 5*time.Minute)
 }
 
 // kindOfFailure describes an error of a request without its address, whose path may be a secret.

@@ -84,3 +84,11 @@ func TestWork_AddsUpAllKindsOfCommandsUnderACPULimit(t *testing.T) {
 		}
 	}
 }
+
+func TestWork_CountsTheCommandsOfAScriptOnce(t *testing.T) {
+	t.Parallel()
+	const half = "calls=10,usec=500000,usec_per_call=50000.00"
+	if seconds := workIn(map[string]string{"cmdstat_evalsha": half, "cmdstat_sort": half}).since(work{}); seconds != 0.5 {
+		t.Errorf("got %.2f s, want 0.5", seconds)
+	}
+}

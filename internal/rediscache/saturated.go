@@ -63,11 +63,12 @@ func (n *node) waitSpread(ctx context.Context) (time.Duration, error) {
 }
 
 // work has the seconds that a server has spent so far. CPU time shows a flood of small commands. The time of the commands also counts
-// while a CPU limit or a busy machine gives the server only a part of a core. It has the commands within a script twice.
-type work struct{ cpu, commands float64 }
+// while a CPU limit or a busy machine gives the server only a part of a core. The time of a script or a transaction includes
+// its commands, so those have a sum of their own.
+type work struct{ cpu, commands, scripts float64 }
 
 func (w work) since(before work) (seconds float64) {
-	return max(w.cpu-before.cpu, w.commands-before.commands)
+	return max(w.cpu-before.cpu, w.commands-before.commands, w.scripts-before.scripts)
 }
 
 // workDone returns the server's clock and its work. The time is zero if the server does not tell.
@@ -90,7 +91,12 @@ func workIn(fields map[string]string) (total work) {
 		if _, rest, isCommand := strings.Cut(value, ",usec="); isCommand {
 			text, _, _ := strings.Cut(rest, ",")
 			micros, _ := strconv.ParseFloat(text, 64)
-			total.commands += micros / 1e6
+			switch strings.TrimSuffix(name, "_ro") {
+			case "cmdstat_eval", "cmdstat_evalsha", "cmdstat_fcall", "cmdstat_exec":
+				total.scripts += micros / 1e6
+			default:
+				total.commands += micros / 1e6
+			}
 		}
 	}
 	return total
