@@ -56,19 +56,22 @@ func startElectedJob(t *testing.T, config client.Config) *electedJob {
 	return j
 }
 
-// awaitLeader returns when one of the instances leads with a token above a former one, and all have observed that.
+// awaitLeader returns when only one of the instances leads, with a token above a former one, and all have observed that. A former
+// leader that has not noticed its loss yet would rightly go on leading after a restore.
 func awaitLeader(t *testing.T, jobs []*electedJob, former uint64) (token uint64) {
 	t.Helper()
 	harness.Until(t, "a new leader that all instances know", func() bool {
+		leaders := 0
 		for _, j := range jobs {
 			if strings.Contains(j.log.String(), "background work failed") {
 				t.Fatalf("a loop has ended:\n%s", j.log)
 			}
 			if l := j.leading.Load(); l != nil && l.Err() == nil {
 				token = l.Token()
+				leaders++
 			}
 		}
-		return token > former && jobs[0].observed.Load() == token && jobs[1].observed.Load() == token
+		return leaders == 1 && token > former && jobs[0].observed.Load() == token && jobs[1].observed.Load() == token
 	})
 	return token
 }
