@@ -38,8 +38,9 @@ var goals = []figure.Goal{
 
 type options struct {
 	command.Options
-	rounds int
-	window time.Duration
+	rounds   int
+	window   time.Duration
+	triggers bool
 }
 
 func main() { command.Program[options]{Name: "barrier", Parse: parse, Measure: measure}.Main() }
@@ -49,6 +50,7 @@ func parse(args []string, out io.Writer) (options, error) {
 	flags := o.Flags("barrier", []string{partWriters, partFlood, partCaches}, "CPU profiles of leader, follower and client", out)
 	flags.IntVar(&o.rounds, "rounds", 3, "rounds, each with a turn for each way to wait")
 	flags.DurationVar(&o.window, "window", 2*time.Second, "length of a turn")
+	flags.BoolVar(&o.triggers, "triggers", false, "capture the changes of the written table with triggers instead of the binary log")
 	if err := o.Parse(flags, args); err != nil {
 		return o, err
 	}

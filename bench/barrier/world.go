@@ -13,6 +13,8 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // bench is a cluster that caches one row for each writer.
@@ -32,13 +34,31 @@ func (b *bench) start(t harness.T) {
 	b.servers = stores.Start(t)
 	b.check(orders.Create(t.Context(), b.servers, writersMax))
 	dsn := b.servers.MySQLDSN
-	b.cluster = system.StartQuiesce(t, harness.Options{Binary: node, MySQL: dsn, Binlog: dsn, Redis: b.servers.RedisAddr})
+	spec, settings := orders.Spec(), harness.Options{Binary: node, MySQL: dsn, Binlog: dsn, Redis: b.servers.RedisAddr}
+	if b.triggers {
+		spec.Way, settings.Outbox = mapping.WayTrigger, dsn
+		b.createTriggers(spec)
+	}
+
+	b.cluster = system.StartQuiesce(t, settings)
 	var err error
 	b.client, err = client.New(b.cluster.Config())
 	b.check(err)
 	t.Cleanup(b.client.Close)
-	b.check(orders.AddCache(t.Context(), b.client, orders.Spec()))
+	b.check(orders.AddCache(t.Context(), b.client, spec))
 	b.listen()
+}
+
+// createTriggers also creates the outbox tables.
+func (b *bench) createTriggers(spec mapping.Spec) {
+	schema, err := mysql.OpenSchema(mysql.Config{Name: spec.Source, DSN: b.servers.MySQLDSN})
+	b.check(err)
+	defer schema.Close()
+
+	plan, err := schema.PlanTriggers(b.t.Context(), mysql.TriggerSpecOf(orders.Table, spec))
+	b.check(err)
+	_, err = schema.ApplyTriggers(b.t.Context(), plan)
+	b.check(err)
 }
 
 // listen passes Redis's notifications to the writers.
