@@ -90,11 +90,14 @@ check_module() (
 	while read -r folder; do
 		if [[ $(module_of "$folder") == "$module" ]]; then packages+=("$REPOSITORY/$folder"); fi
 	done < <(sed -n 's|/[^/]*$||p' <<<"$NEW" | sort -u)
-	((${#packages[@]})) || return 0 # that is examples/frameworks, which make extras vets
+
+	# The other framework examples take minutes to compile, so make extras vets them.
+	vetted=(./...)
+	if [[ $module == examples/frameworks ]]; then vetted=("${packages[@]}"); fi
 
 	printf '== lint %s\n' "$module"
-	GOWORK=off "$GO" -C "$module" list -deps -test ./... >/dev/null || return 1 # the workspace would hide a gap in its go.mod
-	"$GO" work use "$REPOSITORY/$module" && "$GO" -C "$module" vet ./... || return 1
+	GOWORK=off "$GO" -C "$module" list -deps -test "${vetted[@]}" >/dev/null || return 1 # the workspace would hide a gap in its go.mod
+	"$GO" work use "$REPOSITORY/$module" && "$GO" -C "$module" vet "${vetted[@]}" || return 1
 
 	# With -fail none it fails only if it cannot run, or the code does not compile.
 	found=$(cd "$module" && "$STATICCHECK" -fail none "${packages[@]}") || die $EXIT_FAILED "staticcheck cannot check $module: $found"
