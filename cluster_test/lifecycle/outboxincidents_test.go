@@ -209,7 +209,7 @@ func (s *scene) beginWithOutbox(nodes int) {
 	s.addQuietCaches("logged")
 	s.quiesce("cache add @ --table @_rows --embed @_items --key '@:{id}' --way outbox --no-schedule", 0)
 	s.quiesce("cache adopt people --name adopted --key 'person:{id}' --owns-prefix --way outbox --no-schedule", 0)
-	s.quiesce("cache repair adopted", 0) // nothing else shows that its key is current
+	s.quiesce("cache repair adopted", exitDifferent) // nothing else shows that its key is current
 	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 }
 
