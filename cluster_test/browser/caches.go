@@ -125,7 +125,7 @@ func (w *world) adoptCache(t harness.T) {
 	w.await(t, "no key is invalidated now")
 	w.shoot(t, "adopt-plan")
 	w.press(t, "Adopt the cache", enter)
-	w.await(t, "The cache was added.", "articles is in step")
+	w.await(t, "The cache was added.", "keys from before the adoption may be stale", "Repair all rows")
 }
 
 func (w *world) obstaclesAndTriggers(t harness.T) {

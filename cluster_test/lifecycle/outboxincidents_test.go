@@ -204,12 +204,11 @@ func (s *scene) beginWithOutbox(nodes int) {
 	s.exec("CREATE TABLE @_rows ("+columns+")", "INSERT INTO @_rows VALUES (1, 10, 'first', 1), (2, 10, 'first', 1)",
 		"CREATE TABLE @_items (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES @_rows (id))",
 		"CREATE TABLE people (id INT PRIMARY KEY)", "INSERT INTO people VALUES (1)")
-	s.redis.Do("SET", "person:1", "opaque", "EX", 3600)
 
 	s.addQuietCaches("logged")
 	s.quiesce("cache add @ --table @_rows --embed @_items --key '@:{id}' --way outbox --no-schedule", 0)
 	s.quiesce("cache adopt people --name adopted --key 'person:{id}' --owns-prefix --way outbox --no-schedule", 0)
-	s.quiesce("cache repair adopted", exitDifferent) // nothing else shows that its key is current
+	s.redis.Do("SET", "person:1", "opaque", "EX", 3600) // a key from before the adoption would make the state unknown
 	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 }
 
