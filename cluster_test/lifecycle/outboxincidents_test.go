@@ -57,6 +57,8 @@ func outboxIncidents() []outboxIncident {
 				s.awaitText("why", s.printing("why"), "the table quiesce_outbox is missing")
 				s.try("cache repair @ --yes")
 				s.try("cache repair adopted --yes")
+				s.redis.Do("SET", "person:1", "opaque", "EX", 3600) // as a reader does after the repair
+				s.exec("DELETE FROM people")                        // which nobody can report
 				return nil
 			}},
 		{name: "the table is dropped, and is back before the node", says: []string{"the table quiesce_outbox is missing"}, cause: func(s *scene) func() {
