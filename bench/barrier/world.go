@@ -55,6 +55,7 @@ func (b *bench) createTriggers(spec mapping.Spec) {
 	b.check(err)
 	defer schema.Close()
 
+	b.check(schema.CreateOutboxTables(b.t.Context()))
 	plan, err := schema.PlanTriggers(b.t.Context(), mysql.TriggerSpecOf(orders.Table, spec))
 	b.check(err)
 	_, err = schema.ApplyTriggers(b.t.Context(), plan)
