@@ -171,7 +171,7 @@ func (c *concerns) addAlike(group []api.Cache) {
 	}
 }
 
-// addStep gives a step to the explanation of a cache whose status has neither a command nor advice in its sentence. why may be nil.
+// addStep adds a next step to the explanation of a cache whose status has neither a command nor advice. why may be nil.
 func addStep(cache api.Cache, why *api.Why) {
 	if why == nil || why.Next != "" {
 		return

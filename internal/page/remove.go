@@ -69,7 +69,7 @@ func (p *Page) removeCache(w http.ResponseWriter, r *http.Request) {
 	redirect(w, link("caches", "done", "remove", "name", name))
 }
 
-// removalResult says what has become of a cache that the viewer has removed, or returns "" if it exists again.
+// removalResult returns the banner for a cache that the viewer has removed, or "" if that cache exists again.
 func removalResult(name string, now *api.Caches) string {
 	switch at := slices.IndexFunc(now.Caches, func(c api.Cache) bool { return c.Name == name }); {
 	case at >= 0 && now.Caches[at].Reason == api.CacheRemoving:

@@ -148,7 +148,7 @@ func rollouts(r *reader) data {
 	return data{"Rollouts": read[api.Rollouts](r, "/v1/rollouts", query...)}
 }
 
-// stateAfterRollout says what a rollout had done to an instance when it ended early. It no longer waits for any of them.
+// stateAfterRollout returns the state to show for an instance of a rollout that has ended early, and so waits for no instance.
 var stateAfterRollout = map[string]string{
 	api.TargetPending: "not_reached", api.TargetQueued: "asked_to_stop", api.TargetDraining: "asked_to_stop", api.TargetWaiting: "stopped",
 }

@@ -38,7 +38,7 @@ type caseScan struct {
 	metInScan bool
 }
 
-// misspelling is what the Scout reports about one version of a mapping's record.
+// misspelling holds the misspelled key that the Scout has found for one version of a mapping's record.
 type misspelling struct {
 	index uint64
 	key   string
