@@ -44,7 +44,7 @@
 //
 // The harness limits all waits. Limits that belong to a promise, such as a gap between writes or a lease, leave room
 // for a busy machine with the race detector. The measured values are logged. Outside the long suites, the nodes have
-// the short intervals of package internal/tempo.
+// the short intervals of package internal/util/tempo.
 //
 // # Not here
 //

@@ -57,101 +57,101 @@ type room struct {
 var house = map[string]room{
 	// Layer 0: no I/O.
 	"client/api":             {silent: true},
-	"fsm":                    {silent: true, own: []string{"internal/text"}, outside: []string{btree, cbor}},
-	"internal/mapping":       {silent: true, own: []string{"internal/secret", "internal/text", "internal/zone"}, outside: []string{xNorm}},
-	"internal/zone":          {},                                                                                                   // reads only what it embeds
-	"internal/mapping/forms": {silent: true, own: []string{"internal/mapping", "internal/secret"}, outside: []string{msgpack, s2}}, // reads values that other programs cache
+	"fsm":                    {silent: true, own: []string{"internal/util/text"}, outside: []string{btree, cbor}},
+	"internal/mapping":       {silent: true, own: []string{"internal/util/secret", "internal/util/text", "internal/util/zone"}, outside: []string{xNorm}},
+	"internal/util/zone":     {},                                                                                                        // reads only what it embeds
+	"internal/mapping/forms": {silent: true, own: []string{"internal/mapping", "internal/util/secret"}, outside: []string{msgpack, s2}}, // reads values that other programs cache
 	// Any package may use it to truncate text, except client: applications that import client must not get it too.
-	"internal/text":    {silent: true},
-	"internal/explain": {silent: true, own: []string{"client/api", "internal/text"}},
-	"internal/secret":  {silent: true, own: []string{"internal/text"}},
-	"internal/access":  {silent: true},
+	"internal/util/text":      {silent: true},
+	"internal/explain":        {silent: true, own: []string{"client/api", "internal/util/text"}},
+	"internal/util/secret":    {silent: true, own: []string{"internal/util/text"}},
+	"internal/cluster/access": {silent: true},
 
 	// Layer 1. The interfaces of raft are implemented here: the state machine in replica, the stores in replica/store,
 	// the streams in transport.
-	"transport/raftlog":      {outside: []string{hclog}},
-	"transport":              {own: []string{"transport/raftlog"}, outside: []string{raftLib, unix}},
-	"internal/replica/store": {own: []string{"transport/raftlog"}, outside: []string{raftLib, hclog, bbolt, unix}},
-	"fsm/simulation":         {},
-	"internal/leader":        {own: []string{"fsm"}},
-	"internal/replica":       {own: []string{"client/api", "internal/clusterkey", "fsm", "internal/leader", "internal/reach", "internal/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
-	"internal/cache/claim":   {own: []string{"internal/tempo", "internal/cache/shard", "fsm", "internal/cache/health", "internal/leader", "internal/mapping", "internal/mysql", "internal/rediscache"}},
-	"internal/reach":         {own: []string{"client/api", "fsm", "internal/pause"}},
-	"internal/mysql":         {own: []string{"internal/coalesce", "internal/secret", "internal/address", "internal/pause", "internal/text", "internal/mapping"}, outside: []string{mysqlGo}},
-	"internal/rediscache":    {own: []string{"internal/secret", "client/api", "internal/pause", "internal/address", "internal/mapping"}, outside: []string{goRedis}},
+	"transport/raftlog":              {outside: []string{hclog}},
+	"transport":                      {own: []string{"transport/raftlog"}, outside: []string{raftLib, unix}},
+	"internal/cluster/replica/store": {own: []string{"transport/raftlog"}, outside: []string{raftLib, hclog, bbolt, unix}},
+	"fsm/simulation":                 {},
+	"internal/cluster/leader":        {own: []string{"fsm"}},
+	"internal/cluster/replica":       {own: []string{"client/api", "internal/cluster/clusterkey", "fsm", "internal/cluster/leader", "internal/cluster/reach", "internal/cluster/replica/store", "transport", "transport/raftlog"}, outside: []string{raftLib, errgroup}},
+	"internal/cache/claim":           {own: []string{"internal/util/tempo", "internal/cache/shard", "fsm", "internal/cache/health", "internal/cluster/leader", "internal/mapping", "internal/backend/mysql", "internal/backend/rediscache"}},
+	"internal/cluster/reach":         {own: []string{"client/api", "fsm", "internal/util/pause"}},
+	"internal/backend/mysql":         {own: []string{"internal/util/coalesce", "internal/util/secret", "internal/backend/address", "internal/util/pause", "internal/util/text", "internal/mapping"}, outside: []string{mysqlGo}},
+	"internal/backend/rediscache":    {own: []string{"internal/util/secret", "client/api", "internal/util/pause", "internal/backend/address", "internal/mapping"}, outside: []string{goRedis}},
 
-	"internal/textfile":   {outside: []string{"golang.org/x/text/"}},
-	"internal/address":    {own: []string{"internal/textfile"}, outside: []string{"golang.org/x/term"}},
-	"internal/appfile":    {own: []string{"client/api", "fsm", "internal/mapping", "internal/text", "internal/textfile", "internal/yamlfile", "reconcile/schedule"}},
-	"internal/yamlfile":   {outside: []string{yamlLib}},
-	"client/pacing":       {},
-	"internal/overload":   {},
-	"internal/trunk":      {},
-	"client/token":        {},                                                          // the nodes and the SDK read tokens with the same code
-	"internal/clusterkey": {own: []string{"client/token", "fsm", "internal/textfile"}}, // identifies nodes and administrators
+	"internal/util/textfile":      {outside: []string{"golang.org/x/text/"}},
+	"internal/backend/address":    {own: []string{"internal/util/textfile"}, outside: []string{"golang.org/x/term"}},
+	"internal/cache/appfile":      {own: []string{"client/api", "fsm", "internal/mapping", "internal/util/text", "internal/util/textfile", "internal/util/yamlfile", "reconcile/schedule"}},
+	"internal/util/yamlfile":      {outside: []string{yamlLib}},
+	"client/pacing":               {},
+	"internal/cluster/overload":   {},
+	"internal/cluster/trunk":      {},
+	"client/token":                {},                                                               // the nodes and the SDK read tokens with the same code
+	"internal/cluster/clusterkey": {own: []string{"client/token", "fsm", "internal/util/textfile"}}, // identifies nodes and administrators
 
 	// Layer 2.
-	"internal/page":           {own: []string{"internal/access", "internal/cache/removal", "internal/mapping", "client/api", "client/token", "internal/explain", "internal/text", "internal/yamlfile"}}, // only a client of the API
-	"internal/cache/compare":  {own: []string{"internal/cache/orphan", "internal/cache/spot", "fsm", "internal/leader", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/rediscache"}},
-	"internal/solo":           {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
-	"httpapi":                 {own: []string{"internal/leader", "internal/coalesce", "internal/secret", "internal/cache/orphan", "internal/cache/removal", "client/pacing", "internal/overload", "internal/mapping", "internal/address", "internal/reach", "internal/pause", "client/api", "client/token", "fsm", "internal/access", "internal/explain", "internal/cache/health", "internal/text", "internal/trunk", "reconcile/bound", "reconcile/schedule", "internal/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
-	"outbox":                  {own: []string{"internal/incident", "internal/cache/shard", "internal/text", "internal/cache/health", "internal/pause", "internal/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache"}, outside: []string{gobreaker, errgroup}},
-	"reconcile":               {own: []string{"internal/coalesce", "internal/incident", "internal/cache/observe", "internal/cache/orphan", "internal/cache/shard", "internal/text", "internal/cache/health", "internal/cache/compare", "internal/pause", "internal/leader", "internal/cache/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile/schedule", "internal/rediscache"}, outside: []string{errgroup, xTime}},
-	"reconcile/bound":         {},
-	"reconcile/schedule":      {outside: []string{robfigCron}},
-	"internal/reaper":         {own: []string{"internal/pause", "internal/mapping/forms", "internal/leader", "fsm", "internal/mapping", "internal/text", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
-	"outbox/failover":         {own: []string{"internal/incident", "internal/binlog", "internal/cache/observe", "client/api", "internal/leader", "internal/address", "internal/cache/health", "internal/mapping", "internal/text", "fsm", "internal/mysql", "internal/rediscache"}, outside: []string{errgroup}},
-	"internal/alert":          {own: []string{"internal/leader", "internal/cache/health", "internal/explain", "internal/pause", "client/api", "fsm"}, outside: []string{errgroup}},
-	"internal/cache/catalog":  {own: []string{"internal/pause", "internal/coalesce", "internal/cache/observe", "internal/cache/orphan", "internal/tempo", "internal/cache/shard", "internal/cache/claim", "internal/cache/health", "internal/leader", "internal/cache/adopt", "internal/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/mysql", "internal/rediscache", "internal/text"}, outside: []string{semaphores}},
-	"internal/cache/health":   {own: []string{"internal/explain", "internal/cache/observe", "internal/cache/orphan", "internal/secret", "internal/tempo", "internal/mapping/forms", "internal/pause", "internal/leader", "internal/cache/spot", "client/api", "fsm", "internal/mapping", "internal/text"}},
-	"internal/binlog":         {own: []string{"internal/coalesce", "internal/secret", "internal/address", "internal/pause", "fsm", "internal/mapping", "internal/mysql"}, outside: []string{errgroup, "github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
-	"internal/cache/plan":     {own: []string{"internal/cache/orphan", "internal/secret", "internal/mapping/forms", "internal/cache/adopt", "internal/cache/health", "client/api", "fsm", "internal/cache/catalog", "internal/mapping", "internal/text"}},
-	"internal/agent":          {own: []string{"client", "client/api", "internal/pause", "internal/text"}, outside: []string{unix}},
-	"internal/incident":       {own: []string{"client/api", "fsm", "internal/address", "internal/mysql", "internal/rediscache", "internal/text"}},
-	"internal/coalesce":       {outside: []string{errgroup}},
-	"internal/tempo":          {},
-	"internal/pause":          {},
-	"internal/cache/orphan":   {own: []string{"internal/mapping", "internal/mapping/forms", "internal/secret", "internal/text"}},
-	"internal/cache/spot":     {own: []string{"fsm"}},
-	"internal/cache/observe":  {silent: true, own: []string{"fsm"}},
-	"internal/cache/overflow": {own: []string{"internal/cache/observe", "internal/leader", "fsm"}},
-	"outbox/capture":          {own: []string{"internal/coalesce", "internal/incident", "internal/cache/observe", "internal/cache/shard", "internal/leader", "internal/pause", "internal/cache/overflow", "fsm", "internal/binlog", "internal/mapping", "internal/mysql", "internal/text"}, outside: []string{errgroup}},
-	"outbox/relay":            {own: []string{"internal/pause", "internal/cache/observe", "internal/incident", "internal/mapping", "internal/leader", "internal/cache/overflow", "internal/text", "fsm", "internal/mysql"}, outside: []string{errgroup}},
-	"client":                  {own: []string{"client/internal/statement", "client/pacing", "client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
-	"client/bootclock":        {},
-	"client/ginquiesce":       {own: []string{"client"}, outside: []string{gin}},
-	"client/breaker":          {own: []string{"client"}, outside: []string{gobreaker}},
-	"client/grpcquiesce":      {own: []string{"client"}, outside: []string{grpcGo}},                                                                                                                                                                                                      // a module of its own
-	"quiescetest":             {own: []string{"internal/reach", "internal/replica", "internal/cache/health", "internal/leader", "internal/mapping", "client/api", "fsm", "httpapi"}},                                                                                                     // for tests only: the HTTP API and the state machine
-	"client/fence":            {own: []string{"client/internal/mysqlerr"}},                                                                                                                                                                                                               // applications that guard rows with it import only database/sql
-	"client/redisquiesce":     {own: []string{"client/internal/statement", "client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis, "github.com/maypok86/otter/v2", "google.golang.org/protobuf/encoding/protowire"}}, // shares the types of tokens and refusals
+	"internal/page":             {own: []string{"internal/cluster/access", "internal/cache/removal", "internal/mapping", "client/api", "client/token", "internal/explain", "internal/util/text", "internal/util/yamlfile"}}, // only a client of the API
+	"internal/cache/compare":    {own: []string{"internal/cache/orphan", "internal/cache/spot", "fsm", "internal/cluster/leader", "internal/mapping", "internal/mapping/forms", "internal/backend/mysql", "internal/backend/rediscache"}},
+	"internal/cluster/solo":     {own: []string{"fsm"}}, // the replicated state in one process, without a cluster
+	"httpapi":                   {own: []string{"internal/cluster/leader", "internal/util/coalesce", "internal/util/secret", "internal/cache/orphan", "internal/cache/removal", "client/pacing", "internal/cluster/overload", "internal/mapping", "internal/backend/address", "internal/cluster/reach", "internal/util/pause", "client/api", "client/token", "fsm", "internal/cluster/access", "internal/explain", "internal/cache/health", "internal/util/text", "internal/cluster/trunk", "reconcile/bound", "reconcile/schedule", "internal/cluster/replica"}, outside: []string{gin, huma, prometheus, errgroup}},
+	"outbox":                    {own: []string{"internal/backend/incident", "internal/cache/shard", "internal/util/text", "internal/cache/health", "internal/util/pause", "internal/cluster/leader", "internal/mapping/forms", "fsm", "internal/mapping", "internal/backend/mysql", "internal/backend/rediscache"}, outside: []string{gobreaker, errgroup}},
+	"reconcile":                 {own: []string{"internal/util/coalesce", "internal/backend/incident", "internal/cache/observe", "internal/cache/orphan", "internal/cache/shard", "internal/util/text", "internal/cache/health", "internal/cache/compare", "internal/util/pause", "internal/cluster/leader", "internal/cache/spot", "fsm", "internal/mapping", "internal/mapping/forms", "internal/backend/mysql", "reconcile/schedule", "internal/backend/rediscache"}, outside: []string{errgroup, xTime}},
+	"reconcile/bound":           {},
+	"reconcile/schedule":        {outside: []string{robfigCron}},
+	"internal/reaper":           {own: []string{"internal/util/pause", "internal/mapping/forms", "internal/cluster/leader", "fsm", "internal/mapping", "internal/util/text", "internal/backend/mysql", "internal/backend/rediscache"}, outside: []string{errgroup}},
+	"outbox/failover":           {own: []string{"internal/backend/incident", "internal/backend/binlog", "internal/cache/observe", "client/api", "internal/cluster/leader", "internal/backend/address", "internal/cache/health", "internal/mapping", "internal/util/text", "fsm", "internal/backend/mysql", "internal/backend/rediscache"}, outside: []string{errgroup}},
+	"internal/alert":            {own: []string{"internal/cluster/leader", "internal/cache/health", "internal/explain", "internal/util/pause", "client/api", "fsm"}, outside: []string{errgroup}},
+	"internal/cache/catalog":    {own: []string{"internal/util/pause", "internal/util/coalesce", "internal/cache/observe", "internal/cache/orphan", "internal/util/tempo", "internal/cache/shard", "internal/cache/claim", "internal/cache/health", "internal/cluster/leader", "internal/cache/adopt", "internal/backend/address", "internal/mapping/forms", "client/api", "fsm", "internal/mapping", "internal/backend/mysql", "internal/backend/rediscache", "internal/util/text"}, outside: []string{semaphores}},
+	"internal/cache/health":     {own: []string{"internal/explain", "internal/cache/observe", "internal/cache/orphan", "internal/util/secret", "internal/util/tempo", "internal/mapping/forms", "internal/util/pause", "internal/cluster/leader", "internal/cache/spot", "client/api", "fsm", "internal/mapping", "internal/util/text"}},
+	"internal/backend/binlog":   {own: []string{"internal/util/coalesce", "internal/util/secret", "internal/backend/address", "internal/util/pause", "fsm", "internal/mapping", "internal/backend/mysql"}, outside: []string{errgroup, "github.com/klauspost/compress/zstd", "github.com/go-mysql-org/go-mysql/", "golang.org/x/text/"}},
+	"internal/cache/plan":       {own: []string{"internal/cache/orphan", "internal/util/secret", "internal/mapping/forms", "internal/cache/adopt", "internal/cache/health", "client/api", "fsm", "internal/cache/catalog", "internal/mapping", "internal/util/text"}},
+	"internal/agent":            {own: []string{"client", "client/api", "internal/util/pause", "internal/util/text"}, outside: []string{unix}},
+	"internal/backend/incident": {own: []string{"client/api", "fsm", "internal/backend/address", "internal/backend/mysql", "internal/backend/rediscache", "internal/util/text"}},
+	"internal/util/coalesce":    {outside: []string{errgroup}},
+	"internal/util/tempo":       {},
+	"internal/util/pause":       {},
+	"internal/cache/orphan":     {own: []string{"internal/mapping", "internal/mapping/forms", "internal/util/secret", "internal/util/text"}},
+	"internal/cache/spot":       {own: []string{"fsm"}},
+	"internal/cache/observe":    {silent: true, own: []string{"fsm"}},
+	"internal/cache/overflow":   {own: []string{"internal/cache/observe", "internal/cluster/leader", "fsm"}},
+	"outbox/capture":            {own: []string{"internal/util/coalesce", "internal/backend/incident", "internal/cache/observe", "internal/cache/shard", "internal/cluster/leader", "internal/util/pause", "internal/cache/overflow", "fsm", "internal/backend/binlog", "internal/mapping", "internal/backend/mysql", "internal/util/text"}, outside: []string{errgroup}},
+	"outbox/relay":              {own: []string{"internal/util/pause", "internal/cache/observe", "internal/backend/incident", "internal/mapping", "internal/cluster/leader", "internal/cache/overflow", "internal/util/text", "fsm", "internal/backend/mysql"}, outside: []string{errgroup}},
+	"client":                    {own: []string{"client/internal/statement", "client/pacing", "client/api", "client/bootclock", "client/internal/mysqlerr", "client/token"}}, // applications that import it get no other package
+	"client/bootclock":          {},
+	"client/ginquiesce":         {own: []string{"client"}, outside: []string{gin}},
+	"client/breaker":            {own: []string{"client"}, outside: []string{gobreaker}},
+	"client/grpcquiesce":        {own: []string{"client"}, outside: []string{grpcGo}},                                                                                                                                                                                                      // a module of its own
+	"quiescetest":               {own: []string{"internal/cluster/reach", "internal/cluster/replica", "internal/cache/health", "internal/cluster/leader", "internal/mapping", "client/api", "fsm", "httpapi"}},                                                                             // for tests only: the HTTP API and the state machine
+	"client/fence":              {own: []string{"client/internal/mysqlerr"}},                                                                                                                                                                                                               // applications that guard rows with it import only database/sql
+	"client/redisquiesce":       {own: []string{"client/internal/statement", "client", "client/api", "client/fence", "client/internal/codec", "client/internal/keytemplate"}, outside: []string{goRedis, "github.com/maypok86/otter/v2", "google.golang.org/protobuf/encoding/protowire"}}, // shares the types of tokens and refusals
 
-	"internal/cache/removal":    {own: []string{"client/api", "internal/mapping", "internal/text"}}, // only a client of the API
-	"internal/cache/shard":      {own: []string{"fsm", "internal/mapping", "internal/mysql", "internal/text"}},
-	"internal/cache/querycache": {own: []string{"fsm", "internal/leader", "internal/mapping", "internal/pause", "internal/rediscache", "internal/text"}},
+	"internal/cache/removal":    {own: []string{"client/api", "internal/mapping", "internal/util/text"}}, // only a client of the API
+	"internal/cache/shard":      {own: []string{"fsm", "internal/mapping", "internal/backend/mysql", "internal/util/text"}},
+	"internal/cache/querycache": {own: []string{"fsm", "internal/cluster/leader", "internal/mapping", "internal/util/pause", "internal/backend/rediscache", "internal/util/text"}},
 
-	"internal/cache/repeat": {own: []string{"internal/tempo", "internal/leader", "fsm", "internal/address", "internal/mapping", "internal/mysql", "internal/pause"}},
-	"internal/cache/survey": {own: []string{"internal/appfile", "internal/cache/catalog", "internal/cache/orphan", "internal/cache/plan", "internal/cache/shard", "internal/solo",
-		"client/api", "fsm", "internal/cache/adopt", "internal/cache/compare", "internal/mapping", "internal/mapping/forms", "internal/mysql",
-		"internal/pause", "internal/rediscache", "internal/explain", "internal/text"}, outside: []string{errgroup}},
-	"internal/cache/adopt": {own: []string{"internal/tempo", "internal/cache/observe", "internal/cache/orphan", "internal/secret", "internal/cache/compare", "internal/cache/shard", "internal/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/mysql", "internal/pause",
-		"internal/rediscache", "internal/text", "internal/yamlfile"}},
+	"internal/cache/repeat": {own: []string{"internal/util/tempo", "internal/cluster/leader", "fsm", "internal/backend/address", "internal/mapping", "internal/backend/mysql", "internal/util/pause"}},
+	"internal/cache/survey": {own: []string{"internal/cache/appfile", "internal/cache/catalog", "internal/cache/orphan", "internal/cache/plan", "internal/cache/shard", "internal/cluster/solo",
+		"client/api", "fsm", "internal/cache/adopt", "internal/cache/compare", "internal/mapping", "internal/mapping/forms", "internal/backend/mysql",
+		"internal/util/pause", "internal/backend/rediscache", "internal/explain", "internal/util/text"}, outside: []string{errgroup}},
+	"internal/cache/adopt": {own: []string{"internal/util/tempo", "internal/cache/observe", "internal/cache/orphan", "internal/util/secret", "internal/cache/compare", "internal/cache/shard", "internal/cluster/leader", "client/api", "fsm", "internal/mapping", "internal/mapping/forms", "internal/backend/mysql", "internal/util/pause",
+		"internal/backend/rediscache", "internal/util/text", "internal/util/yamlfile"}},
 
 	// Layer 3.
-	"internal/node/config":            {own: []string{"internal/mapping", "internal/address", "internal/alert", "internal/mysql", "internal/reaper", "internal/rediscache", "internal/replica", "internal/textfile", "internal/yamlfile", "outbox/relay", "reconcile"}},
+	"internal/node/config":            {own: []string{"internal/mapping", "internal/backend/address", "internal/alert", "internal/backend/mysql", "internal/reaper", "internal/backend/rediscache", "internal/cluster/replica", "internal/util/textfile", "internal/util/yamlfile", "outbox/relay", "reconcile"}},
 	"internal/node/config/configtest": {},
 	"cmd/node":                        {own: []string{"internal/node/nodecmd"}},
-	"internal/node/setup": {own: []string{"internal/textfile", "internal/node/config", "client/token", "internal/address", "internal/binlog", "internal/clusterkey", "internal/mysql",
-		"internal/rediscache", "internal/text", "internal/textfile"}, outside: []string{"go.yaml.in/yaml/v3"}},
+	"internal/node/setup": {own: []string{"internal/util/textfile", "internal/node/config", "client/token", "internal/backend/address", "internal/backend/binlog", "internal/cluster/clusterkey", "internal/backend/mysql",
+		"internal/backend/rediscache", "internal/util/text", "internal/util/textfile"}, outside: []string{"go.yaml.in/yaml/v3"}},
 	"cmd/quiesce-node":      {own: []string{"internal/node/nodecmd"}},
-	"internal/node/nodecmd": {own: []string{"internal/mapping", "internal/address", "internal/mysql", "internal/node/setup", "client/token", "fsm", "httpapi", "internal/clusterkey", "internal/node/config", "internal/node/devcluster", "internal/node", "internal/replica", "internal/replica/store", "internal/text"}, outside: []string{"golang.org/x/term"}},
-	"internal/node": {own: []string{"internal/cache/spot", "internal/incident", "internal/cache/orphan", "internal/overload", "internal/cache/shard", "internal/cache/querycache", "transport", "internal/cache/claim", "internal/explain", "internal/cache/adopt", "internal/cache/repeat", "internal/address", "internal/reach", "internal/cache/plan", "internal/page", "internal/binlog", "outbox/capture", "internal/cache/health", "internal/cache/catalog", "internal/node/config", "internal/alert", "client/api", "client/token", "internal/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/text", "internal/mapping", "internal/mysql", "outbox", "reconcile", "internal/rediscache", "outbox/relay", "internal/replica", "internal/replica/store"},
+	"internal/node/nodecmd": {own: []string{"internal/mapping", "internal/backend/address", "internal/backend/mysql", "internal/node/setup", "client/token", "fsm", "httpapi", "internal/cluster/clusterkey", "internal/node/config", "internal/node/devcluster", "internal/node", "internal/cluster/replica", "internal/cluster/replica/store", "internal/util/text"}, outside: []string{"golang.org/x/term"}},
+	"internal/node": {own: []string{"internal/cache/spot", "internal/backend/incident", "internal/cache/orphan", "internal/cluster/overload", "internal/cache/shard", "internal/cache/querycache", "transport", "internal/cache/claim", "internal/explain", "internal/cache/adopt", "internal/cache/repeat", "internal/backend/address", "internal/cluster/reach", "internal/cache/plan", "internal/page", "internal/backend/binlog", "outbox/capture", "internal/cache/health", "internal/cache/catalog", "internal/node/config", "internal/alert", "client/api", "client/token", "internal/cluster/clusterkey", "internal/reaper", "outbox/failover", "fsm", "httpapi", "internal/util/text", "internal/mapping", "internal/backend/mysql", "outbox", "reconcile", "internal/backend/rediscache", "outbox/relay", "internal/cluster/replica", "internal/cluster/replica/store"},
 		outside: []string{errgroup, prometheus, unix}}, // metrics of tasks, which httpapi does not have
-	"internal/node/devcluster": {own: []string{"internal/pause", "client", "internal/node/config", "internal/node"}},
+	"internal/node/devcluster": {own: []string{"internal/util/pause", "client", "internal/node/config", "internal/node"}},
 	"cmd/quiesce/guard":        {own: []string{"client/bootclock"}, outside: []string{unix}},
-	"cmd/quiesce":              {own: []string{"internal/coalesce", "internal/secret", "internal/cache/orphan", "internal/cache/removal", "internal/cache/adopt", "internal/cache/survey", "internal/zone", "internal/appfile", "internal/agent", "internal/address", "internal/pause", "internal/cache/plan", "internal/binlog", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/access", "internal/clusterkey", "internal/text", "internal/mapping", "internal/mapping/forms", "internal/mysql", "reconcile", "reconcile/bound", "internal/rediscache", "internal/solo", "internal/page", "internal/explain", "internal/textfile", "internal/yamlfile"}, outside: []string{cobra, errgroup, semaphores, yamlLib, unix}}, // quiesce reconciliation once
+	"cmd/quiesce":              {own: []string{"internal/util/coalesce", "internal/util/secret", "internal/cache/orphan", "internal/cache/removal", "internal/cache/adopt", "internal/cache/survey", "internal/util/zone", "internal/cache/appfile", "internal/agent", "internal/backend/address", "internal/util/pause", "internal/cache/plan", "internal/backend/binlog", "client/api", "client", "client/token", "cmd/quiesce/guard", "fsm", "internal/cluster/access", "internal/cluster/clusterkey", "internal/util/text", "internal/mapping", "internal/mapping/forms", "internal/backend/mysql", "reconcile", "reconcile/bound", "internal/backend/rediscache", "internal/cluster/solo", "internal/page", "internal/explain", "internal/util/textfile", "internal/util/yamlfile"}, outside: []string{cobra, errgroup, semaphores, yamlLib, unix}}, // quiesce reconciliation once
 	"cluster_test":             {own: []string{"client/api", "client", "cluster_test/chaos", "cluster_test/harness", "cluster_test/rolling", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
-	"cluster_test/harness":     {own: []string{"internal/tempo", "cluster_test/pool", "cluster_test/tier", "client/api", "client", "client/token", "internal/clusterkey", "cluster_test/links"}, outside: []string{unix}},
+	"cluster_test/harness":     {own: []string{"internal/util/tempo", "cluster_test/pool", "cluster_test/tier", "client/api", "client", "client/token", "internal/cluster/clusterkey", "cluster_test/links"}, outside: []string{unix}},
 	"cluster_test/chaos":       {own: []string{"client/api", "client/token", "cluster_test/harness", "cluster_test/history"}},
 	"cluster_test/history":     {outside: []string{porcupine}},
 	"cluster_test/links":       {},
@@ -170,22 +170,22 @@ var house = map[string]room{
 	"cluster_test/services": {own: []string{"cluster_test/pool", "cluster_test/tier", "cluster_test/harness"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/tutorial": {own: []string{"cluster_test/checks", "cluster_test/harness", "cluster_test/services"}, outside: []string{mysqlGo}},
 	"cluster_test/frameworks": {own: []string{"client/api", "cluster_test/checks", "cluster_test/harness", "cluster_test/services",
-		"internal/pause"}, outside: []string{mysqlGo, goRedis}},
+		"internal/util/pause"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/traffic":   {},
 	"cluster_test/oracle":    {outside: []string{goRedis}}, // independent of the product, which it checks
-	"cluster_test/abuse":     {own: []string{"client/api", "client/token", "cluster_test/harness", "internal/clusterkey"}},
+	"cluster_test/abuse":     {own: []string{"client/api", "client/token", "cluster_test/harness", "internal/cluster/clusterkey"}},
 	"cluster_test/operators": {own: []string{"client/api", "cluster_test/harness", "fsm"}}, // fsm.Level
-	"cluster_test/partitions": {own: []string{"client", "client/api", "cluster_test/harness", "cluster_test/services", "internal/pause"},
+	"cluster_test/partitions": {own: []string{"client", "client/api", "cluster_test/harness", "cluster_test/services", "internal/util/pause"},
 		outside: []string{mysqlGo, goRedis}},
 	"cluster_test/rolling":         {own: []string{"client/api", "cluster_test/harness", "cluster_test/services", "cluster_test/traffic"}, outside: []string{mysqlGo}},
-	"cluster_test/syncchaos/aging": {own: []string{"client", "client/redisquiesce", "internal/pause"}, outside: []string{mysqlGo, goRedis}},
+	"cluster_test/syncchaos/aging": {own: []string{"client", "client/redisquiesce", "internal/util/pause"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/syncchaos": {own: []string{"cluster_test/syncchaos/aging", "client", "client/api", "client/redisquiesce", "cluster_test/harness", "cluster_test/oracle", "cluster_test/services",
-		"cluster_test/bystanders", "cluster_test/syncchaos/ledger", "cluster_test/syncchaos/writer", "cluster_test/syncchaos/reader", "internal/pause"},
+		"cluster_test/bystanders", "cluster_test/syncchaos/ledger", "cluster_test/syncchaos/writer", "cluster_test/syncchaos/reader", "internal/util/pause"},
 		outside: []string{mysqlGo, goRedis}},
 	"cluster_test/syncchaos/ledger": {},
 	"cluster_test/syncchaos/writer": {own: []string{"client", "cluster_test/syncchaos/ledger"}, outside: []string{mysqlGo}},
 	"cluster_test/syncchaos/reader": {own: []string{"client", "client/token", "cluster_test/syncchaos/ledger", "cluster_test/syncchaos/writer",
-		"internal/pause"}, outside: []string{mysqlGo, goRedis}},
+		"internal/util/pause"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/lifecycle": {own: []string{"client", "client/token", "fsm", "internal/reaper", "client/api", "cluster_test/harness", "cluster_test/oracle",
 		"cluster_test/bystanders", "cluster_test/services"}, outside: []string{mysqlGo, goRedis}},
 	"cluster_test/bystanders":        {outside: []string{goRedis}},
@@ -222,7 +222,7 @@ var doesIO = []string{"os", "net", "syscall", "database", "log", "io/fs", "io/io
 
 // exempt has imports that are allowed although doesIO has them. They are used for names of statuses, for times, for
 // texts of addresses and of durations, and for dates.
-var exempt = map[string][]string{"client/api": {"net/http", "time"}, "internal/mapping": {"net/netip", "time"}, "internal/mapping/forms": {"time"}, "internal/text": {"time"}}
+var exempt = map[string][]string{"client/api": {"net/http", "time"}, "internal/mapping": {"net/netip", "time"}, "internal/mapping/forms": {"time"}, "internal/util/text": {"time"}}
 
 // listed is a package in the output of go list.
 type listed struct {
@@ -253,16 +253,16 @@ func TestLayers_ImportsGoDownAndEachTechnologyHasOneRoom(t *testing.T) {
 func TestLayers_WrongImportsAreReported(t *testing.T) {
 	t.Parallel()
 	for name, imports := range map[string]string{
-		"fsm":                  module + "internal/replica",
-		"client/api":           "os/exec",
-		"internal/mapping":     "net",
-		"internal/replica":     module + "httpapi",
-		"internal/mysql":       "github.com/redis/go-redis/v9",
-		"outbox":               "github.com/hashicorp/raft",
-		"httpapi":              module + "outbox",
-		"client":               "golang.org/x/sync/errgroup",
-		"cmd/node":             gin,
-		"internal/replica/new": "fmt",
+		"fsm":                          module + "internal/cluster/replica",
+		"client/api":                   "os/exec",
+		"internal/mapping":             "net",
+		"internal/cluster/replica":     module + "httpapi",
+		"internal/backend/mysql":       "github.com/redis/go-redis/v9",
+		"outbox":                       "github.com/hashicorp/raft",
+		"httpapi":                      module + "outbox",
+		"client":                       "golang.org/x/sync/errgroup",
+		"cmd/node":                     gin,
+		"internal/cluster/replica/new": "fmt",
 	} {
 		if wrong := misplaced(listed{ImportPath: module + name, Imports: []string{imports}}); len(wrong) != 1 {
 			t.Errorf("%s imports %s: %d complaints", name, imports, len(wrong))

@@ -12,7 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
-	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
 )
 
 // A machine has leaked. The others get a new key, without a restart.

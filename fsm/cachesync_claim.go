@@ -3,7 +3,7 @@ package fsm
 import (
 	"bytes"
 
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Claim is the part of a cache's claim on its keys that must outlast a flush of Redis: see package claim.

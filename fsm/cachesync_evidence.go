@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Comparison is what a mapping keeps of its last reconciliation of the whole table, since old reconciliations are

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Event records that the cache keys of one row may be stale. It has the row's primary key but no values: the row is

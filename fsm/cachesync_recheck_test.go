@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 func dryRun(t *testing.T, log *solo.Log, start fsm.StartReconciliation, counts fsm.ReconciliationCounts) (id uint64) {

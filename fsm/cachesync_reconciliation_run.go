@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // StartReconciliation begins a reconciliation. A mapping has at most one that is unfinished. With a slot, the mapping's

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Removing a cache with its keys takes two commands. BeginRemoval stops its deliveries and creates the cleanups of its keys. The leader

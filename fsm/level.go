@@ -3,7 +3,7 @@ package fsm
 const (
 	// Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields of rows.
 	// A node stops at what it does not know, so the leader logs an op only when the cluster uses the level of that op, which takes
-	// an operator's decision (see internal/replica/level.go). What happens in the background must also work without it.
+	// an operator's decision (see internal/cluster/replica/level.go). What happens in the background must also work without it.
 	Level = 11
 
 	// LevelMin is the level of the last release. A leader raises an older cluster to it before it logs anything else, so only what

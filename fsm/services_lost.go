@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // A lost instance may still be serving: only its keepalives have stopped. It registers again when it reaches the cluster,

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Why explains in one sentence why something does not proceed, with its causes. The caller adds the times when it shows

@@ -13,9 +13,9 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/access"
-	"github.com/quiescehq/quiesce/internal/replica"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/access"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 // as returns the same edge for a caller with the token of this name. If the token does not exist, it is created with

@@ -11,10 +11,10 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/access"
-	"github.com/quiescehq/quiesce/internal/coalesce"
+	"github.com/quiescehq/quiesce/internal/cluster/access"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/coalesce"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 func (s *Server) surveyCache(ctx context.Context, request *api.SurveyRequest) (*answer[api.Survey], error) {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cluster/reach"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
 	"github.com/quiescehq/quiesce/internal/explain"
-	"github.com/quiescehq/quiesce/internal/reach"
-	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // whyWithin lets an explanation of the cluster arrive before the command line gives up its first attempt.

@@ -14,7 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
-	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
 )
 
 // pair returns a leader and a follower on the network. The follower's own state does not change.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/pause"
-	"github.com/quiescehq/quiesce/internal/trunk"
+	"github.com/quiescehq/quiesce/internal/cluster/trunk"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // A follower forwards the keepalives of instances over one connection: see package trunk. It begins as a request that

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/cluster/access"
 )
 
 // acquireOp is the acquire operation in a batch. It returns the ticket of a wait at once.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/cluster/access"
 )
 
 // An election is an exclusive lock with a value. These handlers convert between the two.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
 )
 
 // eventReader reads a stream of server-sent events.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
 )
 
 func TestMetrics_TellWhetherTheClusterCanWork(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
 )
 
 // parks fails the test unless the request still waits.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/leader"
-	"github.com/quiescehq/quiesce/internal/reach"
-	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
+	"github.com/quiescehq/quiesce/internal/cluster/reach"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
 )
 
 // Replica has the methods of [replica.Replica] that this package uses, with its errors. They may be called concurrently.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/address"
-	"github.com/quiescehq/quiesce/internal/replica"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/backend/address"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // refusal is an api.Problem that is about to be sent: an error with its status and headers.

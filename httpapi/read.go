@@ -14,7 +14,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/cluster/access"
 )
 
 // view is the state for one read, with the present cluster time. The state's own time only advances with entries.

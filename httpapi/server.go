@@ -19,7 +19,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
-	"github.com/quiescehq/quiesce/internal/overload"
+	"github.com/quiescehq/quiesce/internal/cluster/overload"
 )
 
 const (

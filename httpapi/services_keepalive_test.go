@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
 )
 
 func TestFastKeepalive_AnswersAsTheGeneralWayDoes(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/cluster/access"
 )
 
 func (s *Server) newRolloutOp() operation[api.NewRollout, api.RolloutStatus] {

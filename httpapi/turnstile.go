@@ -9,7 +9,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/overload"
+	"github.com/quiescehq/quiesce/internal/cluster/overload"
 )
 
 const (

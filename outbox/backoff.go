@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // jitter returns a random number in [0, n). In production it is that of math/rand.

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 // countedLog counts the reads of the state.

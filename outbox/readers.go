@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // formsAtOnce limits the values that one read fetches to learn their form.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/incident"
 	"github.com/quiescehq/quiesce/internal/cache/health"
-	"github.com/quiescehq/quiesce/internal/incident"
 )
 
 // shardRetryMax is half of the longest pause between two attempts with a row whose shard cannot be read.

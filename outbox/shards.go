@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // searchWithin limits the search for the rows of one batch in all shards.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // A Redis Cluster has timed epochs: see rediscache.Batch.EnterTimedEpoch. They rest on two rules. Each batch proves that its node still

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
 )
 
 // leases has the deadlines of the sessions in memory, like a leader. The state has them only as of the last logged

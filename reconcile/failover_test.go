@@ -8,7 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 )
 
 // newSentinelWorld has a primary that can be replaced, and a replica that has all of its keys.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/coalesce"
-	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
+	"github.com/quiescehq/quiesce/internal/util/coalesce"
 )
 
 // usualLatencyFor is how long the lowest latency of a target counts as its usual one. A longer route becomes usual after this time.

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 // testLog is a log with the queries that tests need.

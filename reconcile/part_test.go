@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/solo"
 	"github.com/quiescehq/quiesce/reconcile/bound"
 )
 

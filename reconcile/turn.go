@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/pause"
-	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // The reconciliation of a small table spends nearly all of its time waiting, for round trips and for its confirmation. So all running

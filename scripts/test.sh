@@ -23,8 +23,8 @@ mysql valkey
 mysql-8.0 redis-7
 mysql-8.4 redis-8.8 --io-threads 4' # see unpack in packages.sh; further words are options of Redis
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
-readonly SLOWEST=(./cluster_test ./cluster_test/{ordinary,lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/replica/...
-	./httpapi ./internal/mysql ./internal/reaper)
+readonly SLOWEST=(./cluster_test ./cluster_test/{ordinary,lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/cluster/replica/...
+	./httpapi ./internal/backend/mysql ./internal/reaper)
 readonly NAMES_TESTS=' --?run[ =]' # matches the arguments of go test
 # With these arguments, go test has to run the test binaries itself.
 readonly NEEDS_GO_TEST=' --?(c|cover[a-z]*|[a-z]+profile|trace|fuzz|bench|list)[ =]'

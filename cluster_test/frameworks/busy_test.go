@@ -11,7 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/long"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/long"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // edit is a change by plain SQL, and the page that shows it. In both, # stands for the number of the round.

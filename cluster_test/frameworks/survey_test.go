@@ -12,7 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	staleness "github.com/quiescehq/quiesce/internal/cache/survey"
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // surveyCommand creates accounts that can only read, and returns the command that uses them, with no node in reach.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/token"
-	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
 )
 
 // settingKey is the path of the cluster key in a node's configuration.

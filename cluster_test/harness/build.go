@@ -16,7 +16,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
-	"github.com/quiescehq/quiesce/internal/tempo"
+	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/links"
 	"github.com/quiescehq/quiesce/cluster_test/pool"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
-	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
 )
 
 // ReadyWithin is how long a cluster may need to become ready on a busy machine.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
 )
 
 // link puts links between the other nodes and this one. Clients, including the tests, connect to the node directly, so

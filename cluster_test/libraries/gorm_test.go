@@ -21,7 +21,7 @@ import (
 	"github.com/quiescehq/quiesce/client/ginquiesce"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
-	tables "github.com/quiescehq/quiesce/internal/mysql"
+	tables "github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 type view struct{ ID int }

@@ -15,7 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/checks"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
-	tables "github.com/quiescehq/quiesce/internal/mysql"
+	tables "github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
-	ownsql "github.com/quiescehq/quiesce/internal/mysql"
+	ownsql "github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // size has what differs between the whole suite and its short form.

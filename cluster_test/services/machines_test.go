@@ -79,7 +79,7 @@ func TestCheckout_KeepsItsLineEndingsUnderAutocrlf(t *testing.T) {
 	}
 
 	inRepository(t, `unset "${!GIT_@}"; mkdir "$1/ours"
-		cp .gitattributes scripts/*.sh $(find internal/rediscache -name '*.lua') "$1/ours"; cd "$1/ours"
+		cp .gitattributes scripts/*.sh $(find internal/backend/rediscache -name '*.lua') "$1/ours"; cd "$1/ours"
 		git init -q; git add .; git -c core.autocrlf=true checkout-index --all --prefix=../theirs/
 		diff -rq -x .git . ../theirs`).Want(t, 0)
 }

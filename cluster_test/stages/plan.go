@@ -45,7 +45,7 @@ var rules = []rule{
 	{folders: below("cluster_test/programs"), stage: stageBuild, race: true, load: schedule.WholeMachine},
 
 	// These packages have no goroutines of their own, so the race detector would only make them several times slower.
-	{folders: below("fsm|internal/(cache/plan|mapping|text)|cluster_test/protocol"), stage: stageCompute, load: 0.6},
+	{folders: below("fsm|internal/(cache/plan|mapping|util/text)|cluster_test/protocol"), stage: stageCompute, load: 0.6},
 
 	// These tests call the compiler.
 	{folders: below("cluster_test/(modproxy|openapi|report)"), stage: stageCompute, load: 0.6},
@@ -54,7 +54,7 @@ var rules = []rule{
 	{folders: below("bench"), stage: stageCompute, load: schedule.WholeMachine},
 
 	// For the first two tests, see harness.SkipRaceInRaft. The others measure memory, which the race detector multiplies.
-	{folders: below("internal/replica|outbox/capture"), stage: stagePackages, load: pooled,
+	{folders: below("internal/cluster/replica|outbox/capture"), stage: stagePackages, load: pooled,
 		tests: regexp.MustCompile("^Test(Move_|Folder_AllMoved|Memory_DoesNotDependOnTheEventsOf|Capture_StatementWithMoreRows)")},
 
 	// These nodes have the race detector and the default election timeout. Beside other tests on two slow cores, they keep no leader.

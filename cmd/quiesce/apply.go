@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quiescehq/quiesce/internal/appfile"
+	"github.com/quiescehq/quiesce/internal/cache/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/appfile"
+	"github.com/quiescehq/quiesce/internal/cache/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 

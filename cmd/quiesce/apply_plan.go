@@ -17,10 +17,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/appfile"
-	"github.com/quiescehq/quiesce/internal/coalesce"
+	"github.com/quiescehq/quiesce/internal/cache/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/textfile"
+	"github.com/quiescehq/quiesce/internal/util/coalesce"
+	"github.com/quiescehq/quiesce/internal/util/textfile"
 )
 
 // The kinds and actions of a change.

@@ -5,7 +5,7 @@ import (
 	"net/url"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/appfile"
+	"github.com/quiescehq/quiesce/internal/cache/appfile"
 	cacheplan "github.com/quiescehq/quiesce/internal/cache/plan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )

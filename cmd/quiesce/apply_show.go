@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // summary returns the plan for programs.

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cache/removal"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // unmarkedWithin limits the wait for the leader to remove its own keys.

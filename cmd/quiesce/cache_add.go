@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	cacheplan "github.com/quiescehq/quiesce/internal/cache/plan"
-	"github.com/quiescehq/quiesce/internal/coalesce"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/coalesce"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // cacheAsked has the flags of cache add.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	staleness "github.com/quiescehq/quiesce/internal/cache/survey"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 func writeStaleness(w io.Writer, r staleness.Report) {

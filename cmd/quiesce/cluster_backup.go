@@ -16,7 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	cacheplan "github.com/quiescehq/quiesce/internal/cache/plan"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // transferMax limits the transfer of a backup, which may have a gigabyte.

@@ -16,7 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/pool"
-	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
 )
 
 var someTokens = api.Tokens{Page: api.Page{Index: 41}, Tokens: []api.Token{

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/quiescehq/quiesce/internal/yamlfile"
+	"github.com/quiescehq/quiesce/internal/util/yamlfile"
 )
 
 // durationFlag makes a flag of package pflag read durations as files do, with days, weeks and units in words.

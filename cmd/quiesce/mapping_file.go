@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/appfile"
+	"github.com/quiescehq/quiesce/internal/cache/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/textfile"
+	"github.com/quiescehq/quiesce/internal/util/textfile"
 )
 
 // readSpec reads a mapping in YAML or JSON from a file, or for - from standard input.

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // The words with which a program begins a line.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // ConnectionsDefault is the default of Config.ConnectionsMax.

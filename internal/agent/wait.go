@@ -8,7 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 const (

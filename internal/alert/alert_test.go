@@ -22,7 +22,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 func TestLag_CountsAParentWhoseChildrenAreNotLookedUp(t *testing.T) {

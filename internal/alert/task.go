@@ -12,8 +12,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/explain"
-	"github.com/quiescehq/quiesce/internal/leader"
 )
 
 // Task sends notices to the hooks while this node leads.

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // HeaderSignature carries the HMAC-SHA256 of the body under the hook's secret, as sha256=HEX.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // IncidentCause names a failing server and the cause, in words that anybody may read.

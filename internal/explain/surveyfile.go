@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // SurveyedTable has the templates of a survey for one table.

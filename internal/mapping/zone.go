@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/zone"
+	"github.com/quiescehq/quiesce/internal/util/zone"
 )
 
 // Zone returns the zone of the mapping's DATETIME and DATE columns, or nil if it declares none.

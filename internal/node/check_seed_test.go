@@ -3,7 +3,7 @@ package node
 import (
 	"testing"
 
-	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 )
 
 func TestCheck_WarnsOfARedisClusterThatIsKnownByOnePrimary(t *testing.T) {

@@ -14,10 +14,10 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
-	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/backend/address"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
+	"github.com/quiescehq/quiesce/internal/cluster/reach"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/reach"
 )
 
 // present is the work that is in force. It implements the API's ports and prometheus.Collector by passing each call on,

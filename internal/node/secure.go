@@ -16,7 +16,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/httpapi"
-	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
 	"github.com/quiescehq/quiesce/internal/node/config"
 )
 

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/node/config/configtest"
 )

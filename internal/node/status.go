@@ -8,8 +8,8 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
 	"github.com/quiescehq/quiesce/internal/explain"
-	"github.com/quiescehq/quiesce/internal/replica"
 )
 
 // status returns the cluster as this node sees it.

@@ -11,10 +11,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/node/config/configtest"
 	"github.com/quiescehq/quiesce/internal/reaper"
-	"github.com/quiescehq/quiesce/internal/solo"
 )
 
 func TestConfig_WatchHasDefaultsAndTakesWhatIsSaid(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/text"
-	"github.com/quiescehq/quiesce/internal/yamlfile"
+	"github.com/quiescehq/quiesce/internal/util/text"
+	"github.com/quiescehq/quiesce/internal/util/yamlfile"
 )
 
 const (

@@ -3,7 +3,7 @@ package page
 import (
 	"slices"
 
-	"github.com/quiescehq/quiesce/internal/access"
+	"github.com/quiescehq/quiesce/internal/cluster/access"
 )
 
 // permissions decide what a screen offers. They protect nothing, because the API checks each request. They are empty if the

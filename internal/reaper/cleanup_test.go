@@ -14,8 +14,8 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/rediscache"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 // cache is a log, and a server that only this test uses, because a cleanup scans all keys of a server.

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // valuesAtOnce is how many values are in memory together.

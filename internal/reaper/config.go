@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // Policy determines which transactions the leader kills by itself. An operator can kill any.

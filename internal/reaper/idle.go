@@ -3,7 +3,7 @@ package reaper
 import (
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // activity records what the client of a transaction has done since this leader first saw that its instance is lost.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 // testLog is a log with the changes of instances that tests need.

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 )
 
 // notices logs events that an operator should know: drains over budget, and instances that did not stop as they should.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // verdict is the policy's decision about a transaction.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // Reader reads the transactions of a source and kills them. [mysql.TransactionReader] implements it and documents each

@@ -11,7 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/services"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // reportIssued reports connections as the API logs them. The issuer of an older SDK is empty.

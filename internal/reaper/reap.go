@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // reaper cleans up after every lost or forced instance. Its fields belong to the goroutine of run.

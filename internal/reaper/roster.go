@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 )
 
 // roster lists the instances that reported connections. It reads the state when it is needed and something has changed.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // Transaction is a long transaction, or one that is being killed, as this leader sees it.

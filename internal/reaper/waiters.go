@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // Only performance_schema says who waits for whom, and the nodes' accounts may not read it. But the holder of a lock began before the

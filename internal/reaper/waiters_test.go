@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 func TestWaiters_CountOnlyAgainstLongTransactionsThatCanHoldTheLock(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // Privileges that the account may lack.

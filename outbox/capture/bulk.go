@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/binlog"
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // A reader can log events faster than they are delivered. That lets the changes of other tables overtake a bulk change, but each event

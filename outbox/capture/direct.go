@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
 )
 
 // deliveredEvery is the least time between two entries that only move the position past delivered rows. The next leader

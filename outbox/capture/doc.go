@@ -74,6 +74,6 @@
 //
 // # Not here
 //
-// The protocol and the SQL (internal/binlog), delivery (outbox), and starting and pacing the reconciliations that mappings
+// The protocol and the SQL (internal/backend/binlog), delivery (outbox), and starting and pacing the reconciliations that mappings
 // need (package health).
 package capture

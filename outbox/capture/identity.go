@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/binlog"
-	"github.com/quiescehq/quiesce/internal/coalesce"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/util/coalesce"
 )
 
 // identity tells the tables of a mapping from others that had the same names. It is stored as fsm.Mapping.Captured.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/pause"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/pause"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // This file turns the batches of a session into commands of the Raft log.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
 )
 
 // The keys of an adopted cache are removed without events, but their rows need repeats. The session collects these rows, and logs them

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/harness"
 	"github.com/quiescehq/quiesce/cluster_test/tier"
-	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
 )
 
 // A server still responds on its open connections for a moment after its shutdown has begun. Several callers ask without a pause, and

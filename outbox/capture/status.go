@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/binlog"
-	"github.com/quiescehq/quiesce/internal/coalesce"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/util/coalesce"
 )
 
 // States of a source's reader.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/binlog"
-	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 )
 
 // A server logs a commit before it confirms it. So all commits that were confirmed at some moment lie before the end that the

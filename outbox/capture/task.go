@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
+	"github.com/quiescehq/quiesce/internal/backend/incident"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
-	"github.com/quiescehq/quiesce/internal/incident"
-	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 

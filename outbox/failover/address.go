@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	login "github.com/quiescehq/quiesce/internal/address"
-	"github.com/quiescehq/quiesce/internal/incident"
+	login "github.com/quiescehq/quiesce/internal/backend/address"
+	"github.com/quiescehq/quiesce/internal/backend/incident"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/incident"
+	"github.com/quiescehq/quiesce/internal/backend/incident"
 )
 
 // endingContext has a deadline whose timer has not fired yet.

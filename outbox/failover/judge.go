@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/health"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // stamp is the value of a marker. A server that has it has every delivery that had ended before it was made.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 )
 
 func identity(servers ...rediscache.Server) rediscache.Identity {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 func TestSource_RestartWithoutAHistoryNeedsReconciliation(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 )
 
 // A new leader remembers no deliveries. If it finds that Redis was restarted, the marker must cover all that earlier leaders have

@@ -4,9 +4,9 @@ import (
 	"sync"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/health"
-	"github.com/quiescehq/quiesce/internal/leader"
-	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 )
 
 // Sighting is the last time that a server answered as a primary.

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/binlog"
+	"github.com/quiescehq/quiesce/internal/backend/binlog"
+	"github.com/quiescehq/quiesce/internal/backend/incident"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
-	"github.com/quiescehq/quiesce/internal/incident"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // lifeSuffix names the record that has a source's life: see markersSuffix.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // A replica without read_only passes for a primary. It counts as having answered only up to the last look whose received

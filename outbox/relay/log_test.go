@@ -2,7 +2,7 @@ package relay_test
 
 import (
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 // testLog is a log with the queries that tests need.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/tier"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 func TestRelay_StuckMappingGetsAReconciliationAndOthersGoOn(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // Source has the outbox tables of one source. [mysql.OutboxSource] implements it and documents each method.

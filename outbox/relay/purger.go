@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // purger deletes fences of one source that are no longer needed.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
 // Statements of an application that does not know Quiesce become events in the log.

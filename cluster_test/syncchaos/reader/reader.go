@@ -19,7 +19,7 @@ import (
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos/ledger"
 	"github.com/quiescehq/quiesce/cluster_test/syncchaos/writer"
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // Environment variables, besides writer.EnvDSN and those of the SDK.

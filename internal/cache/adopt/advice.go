@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Command returns the command with which a user begins to adopt the keys of a cache's table. It names the servers, because the

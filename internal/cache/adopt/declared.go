@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // This file is the survey of templates that a person has declared. It guesses none, and only finds out what their values hold.

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/internal/rediscache"
-	"github.com/quiescehq/quiesce/internal/secret"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/util/secret"
 )
 
 // This file deals with the keys that no form with a column has explained.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/quiescehq/quiesce/internal/secret"
+	"github.com/quiescehq/quiesce/internal/util/secret"
 )
 
 // This file finds the words in keys. It runs for a million keys, so its common paths use no regular expression.

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/rediscache"
-	"github.com/quiescehq/quiesce/internal/tempo"
+	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
 
 // An application may cache user:ANN as a visitor has typed it, because MySQL finds the row ann for it. No change of that row names the

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // pairing compares the objects at one place of some values with their rows. If a key does not name one row by a unique index,

@@ -12,7 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/yamlfile"
+	"github.com/quiescehq/quiesce/internal/util/yamlfile"
 )
 
 // siteMark stands in the templates of a preset for the text that differs between installations.

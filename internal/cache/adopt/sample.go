@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 const placesMax = 3 // of a value, that are compared with the rows of one table

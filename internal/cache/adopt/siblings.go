@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/secret"
+	"github.com/quiescehq/quiesce/internal/util/secret"
 )
 
 // The words of a single key may be fixed, as in products:all, or data, as in admin:alice. This file tells them apart by the key's

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // sighting is what the Scout knows about one revision of a mapping.

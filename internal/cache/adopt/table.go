@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // sharedRowsMax is how many of the rows that share a key are read.

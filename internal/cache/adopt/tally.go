@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/rediscache"
-	"github.com/quiescehq/quiesce/internal/secret"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/secret"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Tally counts the keys in Redis that speak for a template, and those that speak against it.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // This file finds the columns without an index that may stand in the holes of a form.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/solo"
 )
 
 func TestBacklog_IsKeptTranslatedOrRepaired(t *testing.T) {

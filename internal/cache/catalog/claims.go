@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // FieldClaim is the field of the findings about keys that another cache has claimed.

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // recordOf returns a mapping of a table with the primary key id and the column parent. Its cache key has the given

@@ -6,8 +6,8 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/solo"
 )
 
 func TestRespelling_WithoutDeclaredTypesLastsUntilTheCacheIsDeclaredAgain(t *testing.T) {

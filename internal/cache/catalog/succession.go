@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // predecessor is a mapping by which Quiesce has written keys that a planned one can have too.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/health"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 func TestCheck_ACallerThatGivesUpCastsNoDoubtAndTheNextRoundChecks(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 )
 
 // readsMax limits how often the hash is read, or a write repeated, while other clusters keep changing it.

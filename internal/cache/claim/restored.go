@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/health"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // A cluster that has restored another one's backup may replace that cluster, or be a copy of it. Its caches are idle at first: they

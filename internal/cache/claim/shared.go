@@ -8,8 +8,8 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // ClaimedElsewhere reports whether a key of a target belongs to a living cache that another cluster or another target has.

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // spareOthers makes the orphans that belong elsewhere count as another program's keys.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 )
 
 // The age of a cache is the time since it was last current. Unlike CURRENT AS OF, it promises nothing about the keys, so it is never

@@ -7,8 +7,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/leader"
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // The callers of Task.Barrier are served in batches. A batch sets one barrier for each cache of the callers that have arrived

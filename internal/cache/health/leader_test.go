@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/repeat"
-	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // running is a world whose tasks run as they do on a leader. Its fields are what the watchers see.

@@ -10,9 +10,9 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/secret"
-	"github.com/quiescehq/quiesce/internal/tempo"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/secret"
+	"github.com/quiescehq/quiesce/internal/util/tempo"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Each method in this file returns one kind of reason why a cache is not in step, or nil. [Decide] has their order.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/tempo"
+	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
 
 // Most reasons of the status come from a watcher, and end when it no longer sees their cause. The others record what a reconciliation has

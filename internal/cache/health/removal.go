@@ -6,7 +6,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // failedRemovalNotedFor is how long the status mentions a removal that was abandoned.

@@ -8,9 +8,9 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/pause"
-	"github.com/quiescehq/quiesce/internal/secret"
-	"github.com/quiescehq/quiesce/internal/tempo"
+	"github.com/quiescehq/quiesce/internal/util/pause"
+	"github.com/quiescehq/quiesce/internal/util/secret"
+	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
 
 const (

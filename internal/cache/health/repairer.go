@@ -11,10 +11,10 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
-	"github.com/quiescehq/quiesce/internal/leader"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/pause"
-	"github.com/quiescehq/quiesce/internal/tempo"
+	"github.com/quiescehq/quiesce/internal/util/pause"
+	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/solo"
+	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
 func TestValve_LeavesOutOnlyTheRowsOfAStuckCache(t *testing.T) {

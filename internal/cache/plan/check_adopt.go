@@ -9,8 +9,8 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/secret"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/secret"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // examineTemplates warns of templates that match nothing. For an adoption it also chooses the type of the keys to remove, and

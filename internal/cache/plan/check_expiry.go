@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // noteExpiry says when the keys of a new cache expire, or those of a cache whose expiry changes.

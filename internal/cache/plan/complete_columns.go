@@ -8,7 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/secret"
+	"github.com/quiescehq/quiesce/internal/util/secret"
 )
 
 // valueTable is a table whose columns are in the values: the cache's own, an embedded one, or that of a parent.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 )
 
 func TestNote_CountsTheRemovalsThatFoundKeys(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // ErrMisfit means that a shard cannot be read with its mapping. The others can.

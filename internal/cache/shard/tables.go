@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
 )
 
 // Tables reads the shards of one mapping as if they were one table. Its methods are those of [mysql.Source].

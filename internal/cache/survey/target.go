@@ -3,8 +3,8 @@ package survey
 import (
 	"context"
 
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/rediscache"
 )
 
 // probe reads two absent keys with a prefix. That fails if the account may not read such keys, which Peek does not tell. It

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/secret"
+	"github.com/quiescehq/quiesce/internal/util/secret"
 )
 
 // Sample describes the members of some values that an application has cached. A member stands for the column with its name, in

@@ -6,9 +6,9 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/quiescehq/quiesce/internal/address"
-	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/textfile"
+	"github.com/quiescehq/quiesce/internal/backend/address"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/util/textfile"
 )
 
 // Diff returns the top-level settings in which two configurations differ. If a file for TLS has changed, sources

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/textfile"
-	"github.com/quiescehq/quiesce/internal/yamlfile"
+	"github.com/quiescehq/quiesce/internal/util/textfile"
+	"github.com/quiescehq/quiesce/internal/util/yamlfile"
 )
 
 // setting is a setting that a flag or a variable can have, too.

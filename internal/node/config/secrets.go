@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/address"
-	"github.com/quiescehq/quiesce/internal/textfile"
-	"github.com/quiescehq/quiesce/internal/yamlfile"
+	"github.com/quiescehq/quiesce/internal/backend/address"
+	"github.com/quiescehq/quiesce/internal/util/textfile"
+	"github.com/quiescehq/quiesce/internal/util/yamlfile"
 )
 
 // Values in the configuration file may refer to secrets elsewhere: ${file:PATH} and ${env:NAME} are replaced by the

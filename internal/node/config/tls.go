@@ -5,7 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 
-	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/backend/address"
 )
 
 // TLSConfig determines how a connection to a source or target is encrypted. In the file it is true, or an object.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/internal/node"
 	"github.com/quiescehq/quiesce/internal/node/config"
-	"github.com/quiescehq/quiesce/internal/pause"
+	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 const size = 3

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/quiescehq/quiesce/internal/address"
-	"github.com/quiescehq/quiesce/internal/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/address"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/node/setup"
 )

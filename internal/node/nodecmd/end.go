@@ -14,10 +14,10 @@ import (
 	"syscall"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/replica/store"
 	"github.com/quiescehq/quiesce/internal/node/config"
-	"github.com/quiescehq/quiesce/internal/replica"
-	"github.com/quiescehq/quiesce/internal/replica/store"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Exit codes. A supervisor restarts the node after all of them except exitUsage, exitPermission and exitFolder, which

@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/replica/store"
 	"github.com/quiescehq/quiesce/internal/node/config"
-	"github.com/quiescehq/quiesce/internal/replica"
-	"github.com/quiescehq/quiesce/internal/replica/store"
 )
 
 // Each error is as the packages return it, at the start and while the node runs.

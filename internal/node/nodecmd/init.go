@@ -15,13 +15,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/backend/address"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/mysql"
 	"github.com/quiescehq/quiesce/internal/node"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/node/setup"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 const initHelp = `usage: quiesce-node init [FOLDER] --mysql URL --redis URL [FLAGS]

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/quiescehq/quiesce/internal/clusterkey"
+	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
 	"github.com/quiescehq/quiesce/internal/node/config"
 )
 

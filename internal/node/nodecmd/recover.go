@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quiescehq/quiesce/internal/cluster/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/replica/store"
 	"github.com/quiescehq/quiesce/internal/node/config"
-	"github.com/quiescehq/quiesce/internal/replica"
-	"github.com/quiescehq/quiesce/internal/replica/store"
 )
 
 const recoverHelp = `usage: quiesce-node recover [-yes] FLAGS

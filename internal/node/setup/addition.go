@@ -13,9 +13,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/quiescehq/quiesce/internal/address"
+	"github.com/quiescehq/quiesce/internal/backend/address"
 	"github.com/quiescehq/quiesce/internal/node/config"
-	"github.com/quiescehq/quiesce/internal/textfile"
+	"github.com/quiescehq/quiesce/internal/util/textfile"
 )
 
 // The names that the first servers of a folder get.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/address"
-	"github.com/quiescehq/quiesce/internal/textfile"
+	"github.com/quiescehq/quiesce/internal/backend/address"
+	"github.com/quiescehq/quiesce/internal/util/textfile"
 )
 
 // The user of the systemd unit can read only the files that the unit names, because systemd gives it copies of those. The packages

@@ -13,9 +13,9 @@ import (
 	"syscall"
 
 	"github.com/quiescehq/quiesce/client/token"
-	"github.com/quiescehq/quiesce/internal/address"
-	"github.com/quiescehq/quiesce/internal/clusterkey"
-	"github.com/quiescehq/quiesce/internal/text"
+	"github.com/quiescehq/quiesce/internal/backend/address"
+	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Names of files in the folder.

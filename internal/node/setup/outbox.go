@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/quiescehq/quiesce/internal/textfile"
+	"github.com/quiescehq/quiesce/internal/util/textfile"
 )
 
 // AddOutbox gives a source in a configuration file an outbox with the source's own account. The other lines stay as they are. It changes

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/address"
-	"github.com/quiescehq/quiesce/internal/mysql"
-	"github.com/quiescehq/quiesce/internal/rediscache"
+	"github.com/quiescehq/quiesce/internal/backend/address"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 )
 
 const (
