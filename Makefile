@@ -39,7 +39,7 @@ demo: ## show the main job from end to end, in one to two minutes
 ##@ Before a release
 
 nightly: ## run every test and long suite, and go on after an interruption; NIGHTLY='-only page,abuse' for a part; the last line is JSON
-	@$(GO) build -o bin/nightly ./cluster_test/nightly && exec bin/nightly $(NIGHTLY)
+	@$(GO) build -o bin/nightly ./cluster_test/run/nightly && exec bin/nightly $(NIGHTLY)
 
 extras: ## test the benchmarks' code, the framework examples, and an upgrade that follows an unfinished one
 	scripts/test.sh --extras
@@ -57,79 +57,79 @@ audit: ## check the licences and known vulnerabilities of all dependencies; VULN
 	scripts/audit.sh
 
 rehearsal: ## release the working tree into a folder, build an application with its SDK, and install both programs by their version
-	QUIESCE_REHEARSAL=1 $(GO) test -count=1 -timeout 30m -v ./cluster_test/modproxy
+	QUIESCE_REHEARSAL=1 $(GO) test -count=1 -timeout 30m -v ./cluster_test/deploy/modproxy
 
 release: ## build all files of a release into dist/, and try them outside the checkout; VERSION=v1.2.0 names it; it tags and publishes nothing; the last line is JSON
 	@VERSION=$(VERSION) scripts/with.sh release scripts/dist.sh
-	@QUIESCE_DATABASE=mysql exec scripts/with.sh release $(LONG) install
+	@QUIESCE_DATABASE=mysql exec scripts/with.sh release $(LONG) deploy/install
 
 ##@ Long suites: caches
 
 lifecycle: ## do to caches what happens to them in life, by triggers and by the binary log, in about 40 minutes; LIFECYCLE='-only cascade' for a part; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle $(LIFECYCLE)
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) cache/lifecycle $(LIFECYCLE)
 
 lifecycle-random: ## play 200 random events on caches of several shapes, as many of an operator, 66 on busy tables that a barrier judges, and migrations, restores and odd texts on sites that spell their own keys, in eight to thirteen minutes; LIFECYCLE='-seed 7' repeats a run, and '-only site:' plays only the sites; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) lifecycle -random 200 $(LIFECYCLE)
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) cache/lifecycle -random 200 $(LIFECYCLE)
 
 ordinary: ## play everyday events on the caches of two teams, and count their harm, in about ten minutes; ORDINARY='-seed 7' repeats a run; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) ordinary $(ORDINARY)
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) cache/ordinary $(ORDINARY)
 
 chaos-sync: ## check the cache while nodes, applications, MySQL and Redis are killed and paused, for DURATION (default 10m); SEED repeats a run
-	@$(GO) test -c -o bin/syncchaos ./cluster_test/syncchaos && $(LONG_TIER) QUIESCE_SYNCCHAOS_DURATION=$(or $(DURATION),10m) \
+	@$(GO) test -c -o bin/syncchaos ./cluster_test/cache/syncchaos && $(LONG_TIER) QUIESCE_SYNCCHAOS_DURATION=$(or $(DURATION),10m) \
 		QUIESCE_SYNCCHAOS_SEED=$(SEED) exec bin/syncchaos -test.v -test.timeout=0 -test.run=LongRun
 
 stores: ## run the tests that depend on the server on MariaDB 10.11 and 11.8 and MySQL 8.0, 8.4 and 9, with Redis 7 and 8 and Valkey 9; DATABASES=mysql-8.0,mariadb-11.8 for a part; the last line is JSON
 	@QUIESCE_STORES=$(DATABASES) scripts/test.sh --stores
 
 frameworks: ## adopt the caches of four frameworks, WordPress, MediaWiki, TypeORM, go-zero and go-redis/cache, and count stale keys and pages, in about seven minutes; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh $(LONG) frameworks $(FRAMEWORKS)
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/frameworks.sh $(LONG) cache/frameworks $(FRAMEWORKS)
 
 ##@ Long suites: the cluster, locks and shutdown
 
 chaos-locks: ## check the history of locks while nodes are killed, paused and disconnected, for DURATION (default 5m); SEED repeats a run
-	@$(GO) test -c -o bin/chaos ./cluster_test/chaos && $(LONG_TIER) QUIESCE_CHAOS_DURATION=$(or $(DURATION),5m) QUIESCE_CHAOS_SEED=$(SEED) exec bin/chaos -test.v -test.timeout=0 -test.run=LongRun
+	@$(GO) test -c -o bin/chaos ./cluster_test/cluster/chaos && $(LONG_TIER) QUIESCE_CHAOS_DURATION=$(or $(DURATION),5m) QUIESCE_CHAOS_SEED=$(SEED) exec bin/chaos -test.v -test.timeout=0 -test.run=LongRun
 
 failovers: ## stop FAILOVERS (default 50) leaders in a row, and change clocks by an hour: tokens are unique, and only lost clients lose their locks
 	$(LONG_TIER) QUIESCE_FAILOVERS=$(or $(FAILOVERS),50) $(GO) test -count=1 -timeout 30m -run 'TestFailovers_|TestClock_' -v ./cluster_test
 
 partitions: ## drop packets between nodes, clients, MySQL and Redis in network namespaces, in about seven minutes; needs root; PARTITIONS='-only Redis' for a part; the last line is JSON
-	@exec $(LONG) partitions $(PARTITIONS)
+	@exec $(LONG) cluster/partitions $(PARTITIONS)
 
 operators: ## repeat mistakes of operators: new addresses, copied folders, lost machines, full disks, half an upgrade, slow disks, too little processor time; in about eleven minutes; OPERATORS='-only address' for a part
-	@exec $(LONG) operators $(OPERATORS)
+	@exec $(LONG) cluster/operators $(OPERATORS)
 
 rolling: ## restart every instance and node ROUNDS times (default 20) under load, and count failed requests
-	@$(GO) test -c -o bin/rolling ./cluster_test/rolling && $(LONG_TIER) QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
+	@$(GO) test -c -o bin/rolling ./cluster_test/restart/rolling && $(LONG_TIER) QUIESCE_ROLLING_ROUNDS=$(ROUNDS) exec bin/rolling -test.v -test.timeout=0 -test.run=LongRun
 
 simulation: ## play HISTORIES (default 20000) simulated rollouts with seeds that change each day; SEED names the first; AGAINST=10 compares histories with a past with that level
 	$(GO) test -count=1 -timeout=0 -v ./fsm/simulation $(if $(AGAINST),-run Compared -past -against $(AGAINST),-run CanBeRetried) \
 		-histories $(or $(HISTORIES),20000) -seed $(or $(SEED),$$(date -u +%Y%m%d00000))
 
 stopping: ## stop real programs as people and platforms do, in about a minute; STOPPING='-only Ctrl-C' for a part, '-programs COMMIT' for older programs
-	@exec $(LONG) stopping $(STOPPING)
+	@exec $(LONG) restart/stopping $(STOPPING)
 
 abuse: ## attack clusters without a token, with one for other names, from web pages, with many connections, and as a node; in half a minute
-	@exec $(LONG) abuse $(ABUSE)
+	@exec $(LONG) cluster/abuse $(ABUSE)
 
 ##@ Long suites: clients and deployment
 
 languages: ## let the examples for Python, Node and Java, and a client that closes at the end of file, compete for a lock while agents and nodes fail, in about three minutes; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/with.sh python scripts/with.sh node scripts/with.sh java $(LONG) languages
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/with.sh python scripts/with.sh node scripts/with.sh java $(LONG) clients/languages
 
 typescript: ## generate a TypeScript client from /openapi.json and use it; needs Node.js 20 or later and the npm registry
-	$(LONG_TIER) $(GO) test -count=1 -run TypeScript -v ./cluster_test/openapi
+	$(LONG_TIER) $(GO) test -count=1 -run TypeScript -v ./cluster_test/clients/openapi
 
 page: ## use the web page in Chromium, and save screenshots in .data/page, in about two minutes; the last line is JSON
-	@exec scripts/with.sh browser $(LONG) browser
+	@exec scripts/with.sh browser $(LONG) clients/browser
 
 platforms: ## run docs/recipes.md with HAProxy, supervisord and gunicorn under load, and locks behind HAProxy and at a distance, in about eight minutes; the last line is JSON
-	@exec scripts/platforms.sh $(LONG) platforms $(PLATFORMS)
+	@exec scripts/platforms.sh $(LONG) restart/platforms $(PLATFORMS)
 
 containers: ## try deploy/compose, deploy/kubernetes and deploy/helm with the image and a real kube-apiserver; needs root; the last line is JSON
 	@exec scripts/with.sh containers scripts/containers.sh
 
 monitoring: ## try deploy/monitoring with Prometheus and Alertmanager, in about three minutes; the last line is JSON
-	@exec scripts/with.sh monitoring $(LONG) monitoring
+	@exec scripts/with.sh monitoring $(LONG) deploy/monitoring
 
 ##@ Benchmarks
 
@@ -157,7 +157,7 @@ bench-survey: ## measure the time and the memory of cache survey for a million k
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-survey ./survey && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-survey $(BENCH)
 
 bench-typed: ## measure the typed cache in a fleet beside no cache and rueidisaside, and its single hits, in about four minutes
-	@cd cluster_test/libraries && GOWORK=off $(GO) test -run NONE -bench . -benchtime 2s $(BENCH) .
+	@cd cluster_test/clients/libraries && GOWORK=off $(GO) test -run NONE -bench . -benchtime 2s $(BENCH) .
 
 bench-reconcile: ## measure reconciliations against a loop that only reads, and their memory for up to ten million rows, and spot checks, in about 35 minutes; BENCH=-short for a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-reconcile ./reconcile && exec ../bin/bench-reconcile $(BENCH)

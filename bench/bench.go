@@ -10,8 +10,8 @@ import (
 	"github.com/quiescehq/quiesce/bench/load"
 	"github.com/quiescehq/quiesce/bench/loads"
 	"github.com/quiescehq/quiesce/bench/system"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // etcdConnections are the numbers of connections with which etcd is measured.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // An old backup is restored twice while clients acquire locks, and nodes are killed right after each restore. The

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // G10. Without a schedule, spot checks repair nothing, which would hide a lost event.

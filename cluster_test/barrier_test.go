@@ -11,9 +11,9 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // barrierWorld is a cluster with all accounts, and an application with an ordinary token.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 func TestPlan_SaysThatTheZoneDoesNotApplyToATimestamp(t *testing.T) {

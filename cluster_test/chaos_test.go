@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/chaos"
+	"github.com/quiescehq/quiesce/cluster_test/cluster/chaos"
 )
 
 // This is the short run. make chaos-locks runs for any length of time.

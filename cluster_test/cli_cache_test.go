@@ -10,9 +10,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/replies"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/replies"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // quiesce cache add writes the rows of a table to the cache, and the cache then follows changes. If the nodes do not

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // goesOnWithin is how soon clients go on after the leader has fallen silent, with default settings everywhere.

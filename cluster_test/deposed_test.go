@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // G2: a leader that is cut off believes that it leads until its election timeout is over. Here that timeout is a minute, and the

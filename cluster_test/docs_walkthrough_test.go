@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 func TestDocs_CurlUsesTheAPIAsPrinted(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/client/fence"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // stopsInTime sends SIGTERM, and expects an orderly end within the 8 s that the manual promises, besides an announced wait.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // This file has what the tests of faults share: the tokens that were given, holders that are kept alive, and holders

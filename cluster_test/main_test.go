@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // TestMain runs the tests. If a test has started this binary as another process, it runs the work of that process

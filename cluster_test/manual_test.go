@@ -15,9 +15,9 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // The commands and files are taken from the pages. Only paths and addresses are replaced, so that one machine is enough.

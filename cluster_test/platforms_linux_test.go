@@ -20,9 +20,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/quiescehq/quiesce/client"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
-	"github.com/quiescehq/quiesce/cluster_test/traffic"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/traffic"
 )
 
 // stopping is how a platform stops a program, according to a recipe in deploy/.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/checks"
+	"github.com/quiescehq/quiesce/cluster_test/kit/checks"
 )
 
 func TestPromises_EachHasATestThatTheDefaultCommandRuns(t *testing.T) {
@@ -23,7 +23,7 @@ func TestPromises_EachHasATestThatTheDefaultCommandRuns(t *testing.T) {
 	}
 
 	here, _ := filepath.Glob("*_test.go")
-	below, _ := filepath.Glob("*/*_test.go")
+	below, _ := filepath.Glob("*/*/*_test.go")
 	var sources strings.Builder
 	for _, file := range append(here, below...) {
 		sources.WriteString(checks.Source(t, "cluster_test/"+file))

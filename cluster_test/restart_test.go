@@ -3,7 +3,7 @@ package cluster_test
 import (
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // This test checks G1.

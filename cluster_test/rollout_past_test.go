@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // hostFleet has hosts that run the service web, and start it again whenever it ends. Each reads the file release, and the file

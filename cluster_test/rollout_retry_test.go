@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // badReleaseExamples returns the command and a pattern of its output, for the failed deploy and for the rollback in the manual.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/rolling"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/restart/rolling"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 const relayChunk = 32 << 10

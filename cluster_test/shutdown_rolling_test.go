@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/rolling"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
+	"github.com/quiescehq/quiesce/cluster_test/restart/rolling"
 )
 
 // This is the short run. make rolling runs any number of rounds.

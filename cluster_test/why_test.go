@@ -8,7 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 func TestWhy_LocksCachesAndAClusterWithoutALeader(t *testing.T) {

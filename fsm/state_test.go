@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // seedOf returns and logs the seed of a random test. To repeat the test, set QUIESCE_SEED to it.

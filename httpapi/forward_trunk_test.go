@@ -13,7 +13,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/replica"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/outbox"

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mapping"

@@ -35,7 +35,7 @@ fetch_typeorm() { fetch_npm typeorm "$@"; }
 
 # fetch_npm APPLICATION FOLDER LAUNCHER
 fetch_npm() {
-	cp "$REPOSITORY/cluster_test/frameworks/apps/$1/package.json" "$2/" || return 1
+	cp "$REPOSITORY/cluster_test/cache/frameworks/apps/$1/package.json" "$2/" || return 1
 	npm install --prefix "$2" --omit=dev --ignore-scripts --no-audit --no-fund --no-package-lock || return 1
 	launcher "$3" env "NODE_PATH=$2/node_modules" "$(type -P node)"
 }

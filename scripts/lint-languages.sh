@@ -11,7 +11,7 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 . "$REPOSITORY/scripts/packages.sh"
 
 # These test programs are only linted, because their types are in frameworks that only make frameworks downloads.
-readonly UNTYPED=cluster_test/frameworks/apps
+readonly UNTYPED=cluster_test/cache/frameworks/apps
 
 # check_python gives mypy one folder at a time, because two programs may have modules of the same name.
 check_python() {

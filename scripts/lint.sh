@@ -71,7 +71,7 @@ open_workspace() {
 }
 
 # modules prints the folders of the modules. The server, the SDK and their users come first, because the others raise their
-# dependencies. client/grpcquiesce must follow cluster_test/frameworks/apps/go, which raises its old genproto to a version that
+# dependencies. client/grpcquiesce must follow cluster_test/cache/frameworks/apps/go, which raises its old genproto to a version that
 # does not conflict with that of bench.
 modules() {
 	local files server='github.com/quiescehq/quiesce( |$)'

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The tests of this repository, on servers of their own. See usage, and package cluster_test/tier.
+# The tests of this repository, on servers of their own. See usage, and package cluster_test/kit/tier.
 set -euo pipefail
 unset CDPATH # with it, cd prints its target, and may choose another one
 
@@ -23,8 +23,8 @@ mysql valkey
 mysql-8.0 redis-7
 mysql-8.4 redis-8.8 --io-threads 4' # see unpack in packages.sh; further words are options of Redis
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
-readonly SLOWEST=(./cluster_test ./cluster_test/{ordinary,lifecycle,firstuse,frameworks,releases} ./outbox ./outbox/capture ./reconcile ./internal/cluster/replica/...
-	./httpapi ./internal/backend/mysql ./internal/reaper)
+readonly SLOWEST=(./cluster_test ./cluster_test/cache/{ordinary,lifecycle,firstuse,frameworks} ./cluster_test/releases ./outbox ./outbox/capture
+	./reconcile ./internal/cluster/replica/... ./httpapi ./internal/backend/mysql ./internal/reaper)
 readonly NAMES_TESTS=' --?run[ =]' # matches the arguments of go test
 # With these arguments, go test has to run the test binaries itself.
 readonly NEEDS_GO_TEST=' --?(c|cover[a-z]*|[a-z]+profile|trace|fuzz|bench|list)[ =]'
@@ -77,10 +77,10 @@ main() {
 }
 
 # run_long_suite SUITE [OPTION...] runs the tests TestLong_… of one package. It calls their binary itself, because go test
-# would hold back their progress, print after their last line, and hide their exit code. See package cluster_test/long.
+# would hold back their progress, print after their last line, and hide their exit code. See package cluster_test/kit/long.
 run_long_suite() {
 	local folder=$REPOSITORY/cluster_test/${1:-}
-	[[ -e $folder/long_test.go ]] || die $EXIT_USAGE "--long needs the name of a folder of cluster_test that has a long_test.go."
+	[[ -e $folder/long_test.go ]] || die $EXIT_USAGE "--long needs a folder of cluster_test that has a long_test.go, such as cache/lifecycle."
 	cd "$folder"
 	find_go
 	open_run
@@ -139,7 +139,7 @@ await_servers() {
 	done
 }
 
-# open_pool creates the folder of package cluster_test/pool.
+# open_pool creates the folder of package cluster_test/kit/pool.
 open_pool() {
 	export QUIESCE_TEST_POOL=$RUN/pool
 	mkdir "$QUIESCE_TEST_POOL"
@@ -147,7 +147,7 @@ open_pool() {
 
 # open_report ARGUMENT... sets PRINT to the command that prints the events of go test as its arguments ask for.
 open_report() {
-	"$GO" build -buildvcs=false -o "$RUN/report" ./cluster_test/report
+	"$GO" build -buildvcs=false -o "$RUN/report" ./cluster_test/run/report
 	PRINT=("$RUN/report" print)
 	if [[ " $* " =~ \ --?(v|bench|list|fuzz)[\ =] ]]; then PRINT+=(-v); fi
 	if [[ " $* " =~ \ --?json[\ =] ]]; then PRINT=(cat); fi
@@ -302,7 +302,7 @@ run_quick_tests() {
 	return "$code"
 }
 
-# run_stages leaves the choice and the order of the tests to command cluster_test/stages.
+# run_stages leaves the choice and the order of the tests to command cluster_test/run/stages.
 run_stages() {
 	local race=false code=0
 	if [[ $MODE == extras ]]; then
@@ -319,7 +319,7 @@ run_stages() {
 		names_packages "$@" || set -- ./... ./client/... "$@"
 		go_test -timeout $LONG_TIMEOUT -race=$race "$@" || code=$?
 	else
-		"$GO" build -o "$RUN/stages" ./cluster_test/stages
+		"$GO" build -o "$RUN/stages" ./cluster_test/run/stages
 		print_events "$RUN/stages" -mode "$MODE" -race=$race -scratch "$RUN" -results "$RESULTS" -- "$@" || code=$?
 	fi
 	tell_results "$code"

@@ -21,7 +21,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )

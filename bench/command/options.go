@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/bench/system"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // Options are the flags that all benchmarks have.

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/bench/bare"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // TestMain lets the test binary serve as the bare follower.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/bench/stores"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // listStatements reports which statements MySQL has executed during the load, those of the application included. It must be the last

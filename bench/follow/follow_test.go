@@ -11,8 +11,8 @@ import (
 
 	"github.com/quiescehq/quiesce/bench/bare"
 	"github.com/quiescehq/quiesce/bench/figure"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // TestMain lets the test binary serve as the bare follower.

@@ -16,8 +16,8 @@ import (
 	"github.com/quiescehq/quiesce/bench/orders"
 	"github.com/quiescehq/quiesce/bench/system"
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // timedEpochAfter is how long a new leader writes guards to a Redis Cluster, and a second more.

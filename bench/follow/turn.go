@@ -14,7 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/bench/stores"
 	"github.com/quiescehq/quiesce/bench/system"
 	"github.com/quiescehq/quiesce/client"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // bench is one run.

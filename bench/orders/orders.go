@@ -10,7 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/bench/stores"
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 

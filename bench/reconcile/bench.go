@@ -6,7 +6,7 @@ import (
 	"github.com/quiescehq/quiesce/bench/command"
 	"github.com/quiescehq/quiesce/bench/figure"
 	"github.com/quiescehq/quiesce/bench/stores"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // bench is one run.

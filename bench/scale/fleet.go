@@ -10,7 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/bench/fleet"
 	"github.com/quiescehq/quiesce/bench/system"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/bench/stores"
 	"github.com/quiescehq/quiesce/bench/system"
 	"github.com/quiescehq/quiesce/client"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 const fillMax = 5 * time.Minute

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/bench/stores"
 	"github.com/quiescehq/quiesce/bench/system"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // soakWindows divides the soak. The last window is compared with the second, because memory fills during the first.

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/bench/figure"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -15,8 +15,8 @@ import (
 	_ "github.com/go-sql-driver/mysql" // the driver of database/sql
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/bench/command"
 	"github.com/quiescehq/quiesce/bench/figure"
 	"github.com/quiescehq/quiesce/bench/stores"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	staleness "github.com/quiescehq/quiesce/internal/cache/survey"
 )

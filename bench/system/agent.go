@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // Agent is a process of quiesce agent.

@@ -3,7 +3,7 @@ package system
 import (
 	"os"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // Placed is a T whose temporary folders are below another folder.

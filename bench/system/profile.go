@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 const profileMax = 5 * time.Second

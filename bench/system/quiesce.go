@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/bench/stores"
 	"github.com/quiescehq/quiesce/bench/system"
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // restart compares the start of a node that has delivered many events with that of an idle one.

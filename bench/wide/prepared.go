@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/bench/stores"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // prepared measures how long a committed transaction's event takes if nobody submits it, and older transactions are open.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/bench/figure"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 )
 
 func TestWide_EveryPartRunsAndIsReported(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/bench/system"
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // world is a single node at one size. Its methods end the part if a request fails.

@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
-	"github.com/quiescehq/quiesce/cluster_test/traffic"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/traffic"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }

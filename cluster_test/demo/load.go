@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/traffic"
+	"github.com/quiescehq/quiesce/cluster_test/kit/traffic"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/traffic"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/traffic"
 )
 
 // The limits of the checks. On an idle machine, a planned stop takes some 50 ms and a failover about a second (two

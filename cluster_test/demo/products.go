@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/oracle"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/oracle"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 const (

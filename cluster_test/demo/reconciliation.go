@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 // runReconciliation runs a reconciliation of the orders. If the cluster has started one by itself, that one ends first.

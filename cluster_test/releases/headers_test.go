@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/redisquiesce"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // The SDKs of these releases filled the keys large:1 and large_outer:1 twice, and the recordings have each first value under former:KEY.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/redisquiesce"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // recordedValue is a typed value that the SDK of 2d8b1220 stored. Its key is NAME:1, and its value is that name.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/fsm"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // fenceless is a cluster with the cache notes, whose source has none of the outbox tables.

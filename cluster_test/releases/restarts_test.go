@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/fsm"
 )
 

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 var record = flag.String("record", "", "write the surface.txt of this commit")
@@ -72,7 +72,7 @@ func surfaceOf(t *testing.T, sources string) surface {
 
 var metricRow = regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\w+) \\|([^|]*)\\|")
 
-// addMetrics adds the metrics of the manual. A test of cluster_test/monitoring holds that page to what the programs export.
+// addMetrics adds the metrics of the manual. A test of cluster_test/deploy/monitoring holds that page to what the programs export.
 func (s surface) addMetrics(t *testing.T, sources string) {
 	for _, row := range metricRow.FindAllStringSubmatch(string(read(t, sources, "deploy/monitoring/metrics.md")), -1) {
 		s.add("metric %s: %s", row[1], row[2])

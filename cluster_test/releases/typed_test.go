@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/redisquiesce"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // post is the type whose values the SDK of 7249c6a6 stored. They have its fingerprint, so it must stay as it is.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/reconcile"

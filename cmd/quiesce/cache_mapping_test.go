@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 )
 
 func TestMapping_SaysWhatItWaitsForAndWhatItsAccountsNeed(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 	"github.com/quiescehq/quiesce/fsm"
 )
 

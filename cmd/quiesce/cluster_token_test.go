@@ -15,7 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 )
 
 func TestHelp_IsShortAndTheOtherCommandsKeepTheirHelpAndCompletion(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 )
 
 func TestReadSpec_ReadsWhatWasMeantOrSaysWhere(t *testing.T) {

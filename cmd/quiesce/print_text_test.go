@@ -7,7 +7,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 )
 
 func TestYAML_EveryTextIsReadBackAsItWas(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 )
 
 // openTerminal returns both ends of a terminal with the given size.

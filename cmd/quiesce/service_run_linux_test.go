@@ -9,8 +9,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // When a terminal is closed, the command in it drains. A SIGHUP from another process is passed on to the command.

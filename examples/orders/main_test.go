@@ -20,8 +20,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quiescehq/quiesce/client"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 func TestTemplate_RefusesWhatWouldMoveOrShareAKey(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // The server is the oracle: a migration that needs no reconciliation must leave the printed value as it is.

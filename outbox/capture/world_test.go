@@ -17,9 +17,9 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"go.uber.org/goleak"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/binlog"
 	"github.com/quiescehq/quiesce/internal/backend/incident"

@@ -6,5 +6,5 @@
 // column as a field, it is moreover cached only under that spelling. Where the leader's spelling depends on a setting or a
 // collation, this package returns no key, and the value is not cached.
 //
-// A test in cluster_test/sdk/redisquiesce compares its keys with those of the leader. A Template is immutable, and does no I/O.
+// A test in cluster_test/clients/sdk/redisquiesce compares its keys with those of the leader. A Template is immutable, and does no I/O.
 package keytemplate

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/pool"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 func TestGuard_OutcomeIsThatOfTheCommand(t *testing.T) {

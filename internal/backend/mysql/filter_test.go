@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 func TestError_HasNoValueThatTheServerQuotes(t *testing.T) {

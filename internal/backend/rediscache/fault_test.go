@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 func expectOver(t testing.TB, err, class error) {

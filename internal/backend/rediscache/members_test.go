@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 

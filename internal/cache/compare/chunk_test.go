@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 

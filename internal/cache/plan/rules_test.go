@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/cluster_test/tier"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/internal/cache/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )

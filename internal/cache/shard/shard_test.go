@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"

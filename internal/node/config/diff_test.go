@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/internal/node/config"
 )
 

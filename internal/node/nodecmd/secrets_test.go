@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/token"
-	"github.com/quiescehq/quiesce/cluster_test/harness"
-	"github.com/quiescehq/quiesce/cluster_test/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
 	"github.com/quiescehq/quiesce/internal/node"
 	"github.com/quiescehq/quiesce/internal/node/config"

@@ -1,6 +1,6 @@
 // Package tempo lets tests with real nodes shorten the intervals that they would otherwise sit out.
 //
-// Only the linker can turn this on, so it is no setting for users. Package cluster_test/harness does so, except for the long suites,
+// Only the linker can turn this on, so it is no setting for users. Package cluster_test/kit/harness does so, except for the long suites,
 // the demo and the benchmarks. Use [Of] for the time between two rounds of work. Never use it for a timeout, which a busy machine would
 // exceed, or for a value that a node stores or prints.
 package tempo

@@ -1,0 +1,34 @@
+package firstuse
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
+)
+
+func TestApply_NamesTheConnectionLimitOfTheAccount(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	file := "caches:\n"
+	for i := range 24 {
+		u.exec(fmt.Sprintf("CREATE TABLE shop.t%d (id INT PRIMARY KEY, v INT)", i))
+		file += fmt.Sprintf("  t%d: {}\n", i)
+	}
+	u.Write(t, "shop.yaml", file)
+	u.withNode("")
+
+	// The node keeps the sessions that it has, and gets no further one.
+	account := services.Value[string](t, u.db, `SELECT CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.user WHERE User LIKE 'quiesce\_%'`)
+	u.exec("ALTER USER " + account + " WITH MAX_USER_CONNECTIONS 1")
+	out, code := u.Try(t, "quiesce apply -f shop.yaml --yes")
+	if code == 0 || !strings.Contains(out, "MAX_USER_CONNECTIONS") || strings.Contains(out, "MySQL unreachable") {
+		t.Errorf("got the exit code %d, want a failure that names only the limit:\n%s", code, out)
+	}
+
+	u.exec("ALTER USER " + account + " WITH MAX_USER_CONNECTIONS 0")
+	u.await("quiesce apply -f shop.yaml --yes", 0)
+}

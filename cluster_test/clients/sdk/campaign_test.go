@@ -1,0 +1,123 @@
+package sdk_test
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"log/slog"
+	"math"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/client"
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
+)
+
+func TestCampaign_OutlastsARefusalThatAnOperatorCanEnd(t *testing.T) {
+	pool.Parallel(t)
+	for _, code := range []api.Code{api.CodeTokenInvalid, api.CodeForbidden, api.CodeLocksFull, api.CodeWaitCancelled, api.CodeInternal} {
+		t.Run(string(code), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				cluster, log := start(t), &heard{}
+				app := join(t, cluster, client.Logger(slog.New(slog.NewTextHandler(log, nil))))
+				cluster.FailNext(math.MaxInt32, code, "/v1/batch")
+				if _, err := app.Election("e").Campaign(t.Context(), "", client.NoWait()); !errors.Is(err, &client.Error{Code: code}) {
+					t.Errorf("with NoWait, Campaign returns %v, want the refusal", err)
+				}
+
+				time.AfterFunc(90*time.Second, cluster.ClearFaults)
+				_, err := app.Election("e").Campaign(t.Context(), "")
+				must(t, err)
+				if n := strings.Count(log.text.String(), "cannot campaign"); n != 2 || !log.has(string(code))() {
+					t.Errorf("the log has %d warnings, want the refusal once a minute: %s", n, log.text.String())
+				}
+			})
+		})
+	}
+}
+
+func TestCampaign_EndsWithItsContextItsInstanceOrItsOwnMistake(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		cluster := start(t)
+		app := join(t, cluster)
+		session, err := app.Client().OpenSession(t.Context(), "ended", 0)
+		must(t, err)
+		must(t, session.Close(t.Context()))
+
+		ctx := within(t, time.Hour)
+		_, err = app.Election("led").Campaign(ctx, "", client.Owner("me"))
+		must(t, err)
+		for name, err := range map[string]error{
+			"an empty name":    errOf(app.Election("").Campaign(ctx, "")),
+			"a long value":     errOf(app.Election("e").Campaign(ctx, strings.Repeat("x", 5_000))),
+			"a huge value":     errOf(app.Election("e").Campaign(ctx, strings.Repeat("x", 2*api.BodyBytesMax))),
+			"a wrong option":   errOf(app.Election("e").Campaign(ctx, "", client.Reentrant())),
+			"the same owner":   errOf(app.Election("led").Campaign(ctx, "", client.Owner("me"))),
+			"a closed session": errOf(session.Election("e").Campaign(ctx, "")),
+		} {
+			if err == nil || errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("with %s, Campaign returns %v, want an error at once", name, err)
+			}
+		}
+
+		cluster.FailNext(math.MaxInt32, api.CodeTokenInvalid, "/v1/batch")
+		_, err = app.Election("e").Campaign(within(t, time.Minute), "")
+		if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, &client.Error{Code: api.CodeTokenInvalid}) {
+			t.Errorf("Campaign returns %v, want the end of its context and the refusal", err)
+		}
+
+		code := make(chan int, 1)
+		time.AfterFunc(time.Minute, func() { code <- app.Shutdown(t.Context()) })
+		if _, err := app.Election("e").Campaign(ctx, ""); err == nil || ctx.Err() != nil {
+			t.Errorf("Campaign returns %v, want an error when the instance stops", err)
+		}
+		<-code
+	})
+}
+
+func TestElection_ReturnsARefusalThatItCannotLog(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		cluster := start(t)
+		c, err := client.New(client.Config{Addrs: []string{"node:1"}, HTTPClient: cluster.HTTPClient()})
+		must(t, err)
+		defer c.Close()
+		session, err := c.OpenSession(t.Context(), "candidate", 10*time.Minute)
+		must(t, err)
+		cluster.FailNext(math.MaxInt32, api.CodeTokenInvalid, "/v1/batch", "/v1/elections/observe")
+
+		ctx := within(t, time.Minute)
+		for call, err := range map[string]error{
+			"Campaign": errOf(session.Election("e").Campaign(ctx, "")),
+			"Observe":  firstError(c.Observe(ctx, "e")),
+		} {
+			if !errors.Is(err, &client.Error{Code: api.CodeTokenInvalid}) || errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("%s returns %v, want the refusal at once", call, err)
+			}
+		}
+	})
+}
+
+func firstError(leaders iter.Seq2[client.Leader, error]) error {
+	for _, err := range leaders {
+		return err
+	}
+	return nil
+}
+
+func TestObserve_EndsIfItsNameIsTooLongForARequest(t *testing.T) {
+	pool.Parallel(t)
+	_, addr := listen(t)
+	c, err := client.New(client.Config{Addrs: []string{addr}, Logger: harness.Logger(t)})
+	must(t, err)
+	defer c.Close()
+
+	var refused *client.Error
+	err = firstError(c.Observe(within(t, time.Minute), strings.Repeat("x", http.DefaultMaxHeaderBytes+8192)))
+	if !errors.As(err, &refused) || refused.Status != http.StatusRequestHeaderFieldsTooLarge {
+		t.Errorf("Observe returns %.100v, want the status 431", errors.Unwrap(err))
+	}
+}

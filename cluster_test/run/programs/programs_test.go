@@ -1,0 +1,74 @@
+package programs
+
+import (
+	"os"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
+)
+
+const (
+	staff     = "cluster_test/clients/libraries/staff"
+	oldClient = "cluster_test/releases/testdata/client"
+)
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
+func TestPrograms_OfThePresentSourcesBuild(t *testing.T) {
+	tier.BuildStep(t)
+	tier.Full(t)
+	t.Parallel()
+	for _, folder := range []string{
+		"cmd/node", "cmd/quiesce", "cmd/quiesce-node", "examples/orders", "examples/frameworks/nethttp", "cluster_test/restart/rolling/app",
+		"cluster_test/restart/stopping/shop", "cluster_test/restart/stopping/worker", "cluster_test/clients/libraries/shop", staff,
+		"examples/frameworks/cron", "examples/frameworks/outbox",
+	} {
+		harness.Build(t, "", folder)
+	}
+	harness.BuildNode(t, true)
+}
+
+func TestPrograms_OfEarlierReleasesBuild(t *testing.T) {
+	tier.BuildStep(t)
+	tier.Full(t)
+	t.Parallel()
+	harness.Build(t, harness.Checkout(t, "51764f6"), "cmd/node")
+	harness.Build(t, harness.Checkout(t, "d2ee4c14"), "cmd/node")
+	buildRelease(t, harness.LastRelease)
+	harness.Build(t, harness.Checkout(t, harness.LastRelease), harness.LastReleaseStaff)
+	harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), oldClient)
+}
+
+func TestPrograms_OfOtherProjectsAreFetched(t *testing.T) {
+	tier.BuildStep(t)
+	tier.Full(t)
+	t.Parallel()
+	services.Client(t)
+	services.RedisClient(t)
+	services.SchemaChange(t)
+	services.DumpProgram(t, "mysqldump")
+	services.DumpProgram(t, "mariadb-dump")
+	services.Unpacked(t, "mariadb-server")
+	services.Unpacked(t, "galera-4")
+	services.Unpacked(t, "nutcracker")
+}
+
+func TestPrograms_OfTheExtraTestsBuild(t *testing.T) {
+	tier.BuildStep(t)
+	tier.Extra(t)
+	harness.Build(t, "", "cmd/node")
+	harness.Build(t, "", "cmd/quiesce")
+	harness.BuildAll(t, "examples/frameworks")
+
+	buildRelease(t, "d2ee4c14")
+	buildRelease(t, harness.LastRelease)
+	harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), oldClient)
+}
+
+func buildRelease(t *testing.T, commit string) {
+	sources := harness.Checkout(t, commit)
+	harness.Build(t, sources, "cmd/node")
+	harness.Build(t, sources, "cmd/quiesce")
+}
