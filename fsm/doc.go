@@ -18,6 +18,8 @@
 // A command is applied to one of them and cannot touch the others. Six commands concern several domains and take the
 // State. When a session ends, State.sessionEnded informs each domain in turn.
 //
+// The files old_*.go only serve the logs and backups of earlier releases. They are frozen, and a reader can skip them.
+//
 // # Invariants
 //
 // They are checked by State.check after every apply in the tests of this package.

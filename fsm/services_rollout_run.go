@@ -11,8 +11,8 @@ import (
 // How a rollout advances. advanceRollout is called whenever anything about a service has changed. It only looks at the
 // present state, so it does not matter what happened in between, or how often it is called.
 //
-// It hands a restart over to services_restart.go. The rest of this file stops the targets of a shutdown one by one. It also runs the
-// restarts of older logs, with the files services_legacy_*.go, so its branches for a restart are frozen too.
+// It hands a restart over to services_restart.go. The rest of this file stops the targets of a shutdown one by one. The restarts of
+// older logs share these steps (see old_restart_run.go), so a change here needs a new field of the rollout too.
 
 // advanceRollout takes all steps of a service's rollout that are possible now. It reports whether it asked for a drain;
 // the caller must then examine the drain queue.
@@ -30,39 +30,18 @@ func (s *services) advanceRollout(service string) (asked bool) {
 	}
 	p := was.own()
 	run := rolloutRun{s: s, p: &p, step: &p.Steps[p.Step]}
-	begin, look := run.begin, run.look
-	if p.JudgesNew {
-		begin, look = run.beginRestart, run.lookAtPlaces
+	if p.Rules.Intent == RolloutRestart {
+		return run.advanceOldRestart()
 	}
+
 	if p.State == RolloutRunning && !run.step.Begun {
-		begin()
+		run.begin(nil)
 	}
-	look()
-	if run.failures() >= int(p.Rules.HaltAfter) {
-		s.endRollout(s.withdraw(p, false), RolloutFailed, run.reason())
+	run.look()
+	if run.halt() {
 		return false
 	}
-	run.requireCanary()
-	if p.State == RolloutRunning {
-		asked = run.move() || run.makeRoom()
-	}
-	if run.changed {
-		s.putRollout(p)
-	}
-	switch {
-	case p.State == RolloutRunning && p.Stage != StageObserving && run.giveUpLost():
-		return false
-	case p.State != RolloutRunning || !run.through():
-		return asked
-	case p.Step == len(p.Steps)-1:
-		s.endRollout(p, RolloutSucceeded, cmp.Or(sayUnreached(p.Unreached()), p.sayUncleanEnds()))
-		return false
-	}
-	p.Step, p.Stage, p.Strays, p.ObserveTo = p.Step+1, "", 0, 0
-	p.Failure, p.VacancyDueAt = "", 0
-	s.putRollout(p)
-	s.reconsider(p.Steps[p.Step].Service)
-	return false
+	return run.conclude(p.State == RolloutRunning && run.move())
 }
 
 // rolloutRun is one pass over the current step. It has its own copy of the rollout and its targets.
@@ -73,11 +52,42 @@ type rolloutRun struct {
 	changed bool
 }
 
+// halt ends the rollout if it has reached its limit of failures, and reports whether it did.
+func (r *rolloutRun) halt() bool {
+	if r.failures() < int(r.p.Rules.HaltAfter) {
+		return false
+	}
+	r.s.endRollout(r.s.withdraw(*r.p, false), RolloutFailed, r.reason())
+	return true
+}
+
+// conclude stores the rollout, and ends its step if that is through. It reports whether drains that were asked for still matter.
+func (r *rolloutRun) conclude(asked bool) bool {
+	s, p := r.s, r.p
+	if r.changed {
+		s.putRollout(*p)
+	}
+	switch {
+	case p.State == RolloutRunning && p.Stage != StageObserving && r.giveUpLost():
+		return false
+	case p.State != RolloutRunning || !r.through():
+		return asked
+	case p.Step == len(p.Steps)-1:
+		s.endRollout(*p, RolloutSucceeded, cmp.Or(sayUnreached(p.Unreached()), p.sayUncleanEnds()))
+		return false
+	}
+
+	p.Step, p.Stage, p.Strays, p.ObserveTo = p.Step+1, "", 0, 0
+	p.Failure, p.VacancyDueAt = "", 0
+	s.putRollout(*p)
+	s.reconsider(p.Steps[p.Step].Service)
+	return false
+}
+
 // begin selects the instances to stop, in the order of their registration. Failing and crashing ones come first,
 // because they use the budget that the others need.
-func (r *rolloutRun) begin() {
+func (r *rolloutRun) begin(crashing map[string]bool) {
 	r.changed, r.step.Begun = true, true
-	crashing := r.crashingNames()
 	for _, failing := range []bool{true, false} {
 		r.s.Members(r.step.Service, func(v Instance) bool {
 			if (v.Failing != "" || crashing[v.Name]) == failing && len(r.step.Targets) < RolloutTargetsMax {
@@ -152,35 +162,14 @@ func (r *rolloutRun) target(t RolloutTarget) RolloutTarget {
 	case InstanceDraining, InstanceDrained:
 		t.State = TargetDraining
 	case InstanceLeft:
-		return r.left(t, v)
+		if r.p.Rules.Intent == RolloutRestart {
+			return r.awaitSuccessor(t, v)
+		}
+		t.State = TargetDone
 	case InstanceLost, InstanceForced:
 		t.State, t.Why = TargetFailed, fmt.Sprintf("%s in phase %s", v.State, v.Phase)
 	default:
 		t.State = TargetUndone
-	}
-	return t
-}
-
-// left updates a target whose instance has ended. In a restart, the target is done when its successor is available.
-func (r *rolloutRun) left(t RolloutTarget, v Instance) RolloutTarget {
-	if r.p.Rules.Intent == RolloutShutdown {
-		t.State = TargetDone
-		return t
-	}
-	t.State, t.Successor = TargetWaiting, v.Successor
-	next, known := r.s.instances.get(v.Successor)
-	switch {
-	case v.Abandoned && r.p.FollowsReplacements:
-		return r.failUnreplaced(t)
-	case v.Abandoned:
-		t.State, t.Why = TargetFailed, "its successor did not come while its place was kept"
-	case v.Successor == "" && v.AwaitedUntil == 0:
-		t.State = TargetDone // no replacement is awaited: no instance is missing
-	case v.Successor == "":
-	case !known || next.State == InstanceLost || next.State == InstanceForced:
-		t.State, t.Why = TargetFailed, "its successor was lost"
-	case next.Available() || !next.State.Live() || next.State == InstanceDraining || next.State == InstanceDrained:
-		t.State = TargetDone // or the successor is already being stopped for another reason
 	}
 	return t
 }
@@ -196,11 +185,8 @@ func (r *rolloutRun) failures() int {
 }
 
 func (r *rolloutRun) reason() string {
-	switch failures := r.failures(); {
-	case r.p.Failure != "" && failures == 1:
-		return r.p.Failure
-	case r.p.Failure != "":
-		return text.Clip(fmt.Sprintf("in the last of %d failures, %s", failures, r.p.Failure), ErrorBytesMax)
+	if r.p.Failure != "" {
+		return r.lastFailure()
 	}
 	for _, t := range r.step.Targets {
 		if t.State == TargetFailed {
@@ -339,95 +325,4 @@ func (s *services) rolloutSawEnd(v Instance) {
 	}
 	p.Strays++
 	s.putRollout(p)
-}
-
-// Estimate is the longest time that a rollout may take.
-type Estimate struct {
-	WorstMs uint64
-	Steps   []StepEstimate // in the order of the rollout
-}
-
-// StepEstimate is the part of one service.
-type StepEstimate struct {
-	Service            string
-	Instances, AtATime int
-	Rounds             int
-	DrainMs, RestartMs uint64 // assumed for each instance
-	Canary             int    // with the suspects that join it
-	SuspectsIn         string // the later service at which an unsuccessful rollout stopped, after it had got through this one
-	OnRecord           int    // drains on which the estimate is based; 0 if it is based on the phase limits
-	WorstMs            uint64
-}
-
-// Outline returns the draft that the rules would produce, without storing it.
-func (s *services) Outline(rules RolloutRules) (Rollout, Result) { return s.draft(rules) }
-
-// Estimate returns how long a rollout that starts now may take if each drain and each restart takes as long as the
-// longest on record.
-func (s *services) Estimate(p Rollout) Estimate {
-	var out Estimate
-	for i, step := range p.Steps {
-		plan := s.planStep(p.Rules, step.Service, 0)
-		e := s.estimateStep(p.Rules, step.Service, plan)
-		if plan.wasPassed {
-			e.SuspectsIn = s.firstWithSuspects(p.Rules, p.Steps[i+1:])
-		}
-		out.WorstMs += e.WorstMs
-		out.Steps = append(out.Steps, e)
-	}
-	return out
-}
-
-func (s *services) estimateStep(rules RolloutRules, service string, plan stepPlan) StepEstimate {
-	e := StepEstimate{Service: service, Instances: s.members.count(service)}
-	if e.Instances == 0 {
-		return e
-	}
-	v, _ := s.services.get(service)
-	r, _ := s.records.get(service)
-	e.OnRecord, e.DrainMs = len(r.DrainsMs), worst(r.DrainsMs)
-	if e.OnRecord == 0 {
-		s.Members(service, func(m Instance) bool { e.DrainMs = max(e.DrainMs, m.drainMs()+drainSlackMs); return true })
-	}
-	if rules.Intent == RolloutRestart {
-		if e.RestartMs = worst(r.RestartsMs); len(r.RestartsMs) == 0 {
-			e.RestartMs = v.RestartWaitMs
-		}
-	}
-	e.AtATime = s.atATime(rules, v, e.Instances)
-	rest := e.Instances
-	if rules.Intent == RolloutShutdown {
-		plan.canarySize = share(rules.Canary, rules.CanaryPercent, e.Instances)
-		plan.canary = plan.canarySize
-	} else if plan.wave > 0 {
-		e.AtATime = min(e.AtATime, plan.wave)
-	}
-	if canary := min(plan.canary, e.Instances); canary > 0 && (canary < e.Instances || rules.Intent == RolloutRestart) {
-		e.Canary, e.Rounds, rest = canary, rounds(canary, min(e.AtATime, plan.canarySize)), rest-canary
-		e.WorstMs = rules.ObserveMs
-	}
-	e.Rounds += rounds(rest, e.AtATime)
-	e.WorstMs += uint64(e.Rounds) * (e.DrainMs + e.RestartMs)
-	return e
-}
-
-// atATime returns how many instances the budget and the wave allow to stop together if all are available.
-func (s *services) atATime(rules RolloutRules, v Service, total int) int {
-	most := total
-	if !rules.AllowZero {
-		most = total - v.required(max(total, int(v.Replicas)))
-	}
-	if wave := share(rules.Wave, rules.WavePercent, total); wave > 0 {
-		most = min(most, wave)
-	}
-	return min(total, max(1, most))
-}
-
-func rounds(n, atATime int) int { return (n + atATime - 1) / atATime }
-
-func worst(list []uint32) uint64 {
-	if len(list) == 0 {
-		return 0
-	}
-	return uint64(slices.Max(list))
 }

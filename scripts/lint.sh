@@ -10,7 +10,7 @@ REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 . "$REPOSITORY/scripts/process.sh"
 
 # These are tests and benchmarks, and the rules for the logs and backups of earlier releases, which are frozen.
-readonly MAY_MIX_OPERATORS='_test\.go$|/testdata/|^(bench|cluster_test)/|^fsm/(services_legacy_[a-z]+|legacy)\.go$'
+readonly MAY_MIX_OPERATORS='_test\.go$|/testdata/|^(bench|cluster_test)/|^fsm/old_'
 
 main() {
 	local module code=0

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// This file is frozen. Only older logs, and clusters whose upgrade is not finished, reach it; services_restart.go has today's rules.
+// This file is frozen. Only older logs, and the rollouts that they have started, reach it; services_restart.go has today's rules.
 // Any change makes replicas differ, which the scripts in testdata/legacy notice.
 //
 // When the instance of a target ends, its place is vacant until a new instance takes it. That is the one with the same name if

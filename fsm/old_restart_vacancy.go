@@ -1,6 +1,6 @@
 package fsm
 
-// This file is frozen. Only older logs, and clusters whose upgrade is not finished, reach it; services_restart.go has today's rules.
+// This file is frozen. Only older logs, and the rollouts that they have started, reach it; services_restart.go has today's rules.
 // Any change makes replicas differ, which the scripts in testdata/legacy notice.
 //
 // A place that stays vacant for too long fails its target, unless the service was scaled down.

@@ -7,11 +7,11 @@ import (
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
-// This file is frozen. Only older logs, and clusters whose upgrade is not finished, reach it; services_restart.go has today's rules.
+// This file is frozen. Only older logs, and the rollouts that they have started, reach it; services_restart.go has today's rules.
 // Any change makes replicas differ, which the scripts in testdata/legacy notice.
 //
 // A restart of level 7, with FollowsReplacements, does not depend on reports of crashes, which older clients do not send. With JudgesNew,
-// services_legacy_place.go replaces follow, and keeps these rules:
+// old_restart_place.go replaces follow, and keeps these rules:
 //
 //   - A target is done only when its latest replacement is available. If that one exits, the target waits for the next.
 //   - The observation begins anew whenever a canary is unavailable, so short lives never add up to a full observation.

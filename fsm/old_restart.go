@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// This file is frozen. Only older logs, and clusters whose upgrade is not finished, reach it; services_restart.go has today's rules.
+// This file is frozen. Only older logs, and the rollouts that they have started, reach it; services_restart.go has today's rules.
 // Any change makes replicas differ, which the scripts in testdata/legacy notice.
 //
 // A restart of level 8, with JudgesNew, follows three rules.
@@ -13,11 +13,11 @@ import (
 //  1. Only a new instance, which has started after its step began, can fail the rollout. If an older one ends, its target
 //     says how, and its replacement is judged.
 //  2. A target is done when a new instance is available in its place, which takes a sign of life after min_ready_ms. It is
-//     skipped if the service was scaled down. See services_legacy_place.go.
+//     skipped if the service was scaled down. See old_restart_place.go.
 //  3. Suspects go first: the instances that have started since an unsuccessful rollout began, and probably run its release.
 //     Instances that do not serve come next.
 //
-// Restarts without JudgesNew keep the rules of services_legacy_replacement.go.
+// Restarts without JudgesNew keep the rules of old_restart_replacement.go.
 
 // rollbackWithinMs is how long after a failed rollout its release is taken to be still installed.
 const rollbackWithinMs = 60 * 60 * 1000
