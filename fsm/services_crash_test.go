@@ -229,11 +229,11 @@ func TestCrashLoop_NeedsInstancesThatDieOneAfterAnother(t *testing.T) {
 	} {
 		s := fleet(t, PutService{MaxUnavailable: 1}, 3)
 		c.happens(s)
-		if why, got := s.CrashLoops(s.Now())["svc"]; got != c.isLoop {
+		if why, got := s.CrashLoop("svc", s.Now()); got != c.isLoop {
 			t.Errorf("%s: got the loop %+v, want one: %t", c.name, why, c.isLoop)
 		}
-		if loops := s.CrashLoops(s.Now() + 2*60_000); len(loops) > 0 {
-			t.Errorf("%s: two minutes later, got %+v, want no loop", c.name, loops)
+		if why, got := s.CrashLoop("svc", s.Now()+2*60_000); got {
+			t.Errorf("%s: two minutes later, got %+v, want no loop", c.name, why)
 		}
 	}
 }

@@ -196,10 +196,6 @@ func (c stateCollector) collectServices(out chan<- prometheus.Metric) {
 		all = append(all, prometheus.MustNewConstMetric(d, kind, v, labels...))
 	}
 	c.s.view(func(v view) {
-		loops := map[string]float64{}
-		for name := range v.CrashLoops(v.now) {
-			loops[name] = 1
-		}
 		v.Services("", func(x fsm.Service) bool {
 			r, _ := v.Record(x.Name)
 			o := v.Occupancy(x.Name)
@@ -208,7 +204,11 @@ func (c stateCollector) collectServices(out chan<- prometheus.Metric) {
 			add(descForced, prometheus.CounterValue, float64(r.Forced), x.Name)
 			add(descCrashed, prometheus.CounterValue, float64(r.Crashes), x.Name)
 			add(descLost, prometheus.CounterValue, float64(r.Lost), x.Name)
-			add(descLoop, prometheus.GaugeValue, loops[x.Name], x.Name)
+			looping := 0.0
+			if _, isDying := v.CrashLoop(x.Name, v.now); isDying {
+				looping = 1
+			}
+			add(descLoop, prometheus.GaugeValue, looping, x.Name)
 			add(descMissing, prometheus.GaugeValue, float64(missing(x, o)), x.Name)
 			for as, n := range map[string]int{"expected": o.Expected, "available": o.Available, "unavailable": o.Unavailable, "queued": o.Queued} {
 				add(descPlaces, prometheus.GaugeValue, float64(n), x.Name, as)

@@ -96,16 +96,15 @@ func findService(v view, name string) (api.Service, uint64, fsm.Code) {
 	if !ok {
 		return api.Service{}, 0, fsm.CodeServiceNotFound
 	}
-	return serviceOf(v, x, v.CrashLoops(v.now)), x.Version, ""
+	return serviceOf(v, x), x.Version, ""
 }
 
 func listServices(v view, q *Named, p *page) api.Services {
 	out := api.Services{Services: []api.Service{}}
-	loops := v.CrashLoops(v.now)
 	v.Services(max(p.after, q.Prefix), func(x fsm.Service) bool {
 		take, further := p.named(x.Name, q.Prefix)
 		if take {
-			out.Services = append(out.Services, sized(p, serviceOf(v, x, loops)))
+			out.Services = append(out.Services, sized(p, serviceOf(v, x)))
 		}
 		return further
 	})
@@ -113,13 +112,13 @@ func listServices(v view, q *Named, p *page) api.Services {
 	return out
 }
 
-func serviceOf(v view, x fsm.Service, crashLoops map[string]fsm.Why) api.Service {
+func serviceOf(v view, x fsm.Service) api.Service {
 	o := v.Occupancy(x.Name)
 	out := api.Service{Name: x.Name, Version: x.Version, Replicas: x.Replicas, MaxUnavailable: x.MaxUnavailable, MaxUnavailablePercent: x.MaxUnavailablePercent,
 		MinAvailable: x.MinAvailable, MinAvailablePercent: x.MinAvailablePercent, MinReadyMs: x.MinReadyMs, RestartWaitMs: x.RestartWaitMs, LostWaitMs: x.LostWaitMs,
 		DependsOn: x.DependsOn, ReadOnly: x.ReadOnly, Freeze: x.Freeze, Expected: o.Expected, Available: o.Available, Unavailable: o.Unavailable,
 		Room: o.Room, Queued: o.Queued, Live: map[string]int{}, Index: x.Index, File: x.File}
-	_, out.CrashLoop = crashLoops[x.Name]
+	_, out.CrashLoop = v.CrashLoop(x.Name, v.now)
 	if c := x.Cleanup; c != nil {
 		out.Cleanup = &api.ServiceCleanup{Target: c.Target, Patterns: c.Patterns, DelayMs: c.DelayMs}
 	}

@@ -113,7 +113,7 @@ func (v view) why(about string) (api.Why, *refusal) {
 	case "service":
 		if x, ok := v.Service(subject); ok {
 			why := v.WhyService(x)
-			if loop, isDying := v.CrashLoops(v.now)[subject]; isDying {
+			if loop, isDying := v.CrashLoop(subject, v.now); isDying {
 				loop.Children = append(loop.Children, why)
 				why = loop
 			}

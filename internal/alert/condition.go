@@ -92,9 +92,12 @@ func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice 
 		}
 		return true
 	})
-	for service, loop := range s.CrashLoops(now) {
-		found[subject{CrashLoop, service}] = Notice{Kind: CrashLoop, State: Firing, Service: service, why: api.Why{Text: loop.Text}}
-	}
+	s.Services("", func(v fsm.Service) bool {
+		if loop, isDying := s.CrashLoop(v.Name, now); isDying {
+			found[subject{CrashLoop, v.Name}] = Notice{Kind: CrashLoop, State: Firing, Service: v.Name, why: api.Why{Text: loop.Text}}
+		}
+		return true
+	})
 	return found
 }
 
