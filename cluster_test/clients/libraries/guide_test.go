@@ -52,8 +52,8 @@ func TestGuide_WorksAsPrinted(t *testing.T) {
 	variables := append(nodes.Env(), "QUIESCE_TOKEN="+strings.TrimSpace(shell.Must(t, "quiesce token new blog 2>/dev/null")))
 	first := w.start(filepath.Join(shell.Dir, "blog"), variables...)
 	awaitText(t, first.Output, "nothing keeps a typed cache right")
-	shell.Write(t, "blog.yaml", guideBlock(t, "yaml"))
-	shell.Must(t, checks.Printed(t, guide, "quiesce apply"))
+	shell.Must(t, checks.Printed(t, guide, "--parent users"))
+	shell.Must(t, checks.Printed(t, guide, "--name lists"))
 	for _, step := range regexp.MustCompile(`(?m)^\$ (.*)\n([{[].*)?`).FindAllStringSubmatch(checks.Source(t, guide), -1) {
 		statements, isSQL := strings.CutPrefix(step[1], "mysql -h 127.0.0.1 -u admin -psecret shop -e ")
 		if !isSQL {
