@@ -176,6 +176,7 @@ func partitionLimitCases() []limitCase {
 	hidden := harmful(partitioned("a list partition hides a row", "LIST (id) (PARTITION a VALUES IN (1), PARTITION d DEFAULT)",
 		"ALTER TABLE items ADD PARTITION (PARTITION b VALUES IN (15))"))
 	hidden.mariaDB = true
+	hidden.everyDay = true // the long suite runs on MySQL by default, and the full tier on MariaDB
 
 	return []limitCase{lastTwo, hidden,
 		partitioned("a list partition is added", "LIST (id) (PARTITION a VALUES IN (1, 15))", "ALTER TABLE items ADD PARTITION (PARTITION b VALUES IN (2))"),

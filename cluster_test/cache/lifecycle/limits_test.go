@@ -108,8 +108,8 @@ func (s *scene) session(statements ...string) {
 
 func (c limitCase) play(s *scene, how setting) string {
 	s.beginAlone()
-	if c.mariaDB && !strings.Contains(s.texts("SELECT VERSION()", 0)[0], "MariaDB") {
-		return healed
+	if c.mariaDB && !s.isMariaDB() {
+		s.t.(*testing.T).Skip("only MariaDB can play this case")
 	}
 
 	s.session("SET GLOBAL max_allowed_packet = 128 * 1024 * 1024")
