@@ -30,9 +30,14 @@ func (w *world) dumps() string {
 // slowWorld has a proxy between capture and the server, which [world.unseen] can stop.
 func slowWorld(t *testing.T, statements ...string) *world {
 	w := newWorld(t, statements...)
-	listener := must((&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0"))
+	w.connectThroughProxy()
+	return w
+}
+
+func (w *world) connectThroughProxy() {
+	listener := must((&net.ListenConfig{}).Listen(w.Context(), "tcp", "127.0.0.1:0"))
 	var running sync.WaitGroup
-	t.Cleanup(func() { listener.Close(); running.Wait() })
+	w.Cleanup(func() { listener.Close(); running.Wait() })
 	forward := func(to, from net.Conn) {
 		defer to.Close()
 		for buffer := make([]byte, 1<<16); ; {
@@ -54,7 +59,6 @@ func slowWorld(t *testing.T, statements ...string) *world {
 		}
 	})
 	w.connect(listener.Addr().String(), nil)
-	return w
 }
 
 // unseen executes statements while the reader receives nothing, so that it describes tables only after the last of them.

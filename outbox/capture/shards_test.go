@@ -43,49 +43,80 @@ func TestShards_TableThatIsDroppedAndMadeAgainInOneBatchIsNew(t *testing.T) {
 	}
 }
 
-// Statements and rows go on arriving while the reader describes the shards, and each shard is altered twice. A shape that served a
-// later statement would not fit the row that follows it.
+// The whole migration is in the log before the reader sees its first statement. The description for that statement shows the reader that it
+// is behind. It describes the second shard alone too, which costs as many queries as all shards do together. The third description serves
+// all the others.
 func TestShards_ReaderThatIsBehindDescribesThemTogether(t *testing.T) {
 	tier.Full(t)
 	eachPosition(t, func(w *world, _ *services.Instance) {
-		const shards, rounds = 40, 2
-		for i := range shards {
-			w.exec(fmt.Sprintf("CREATE TABLE items_%d LIKE items", i), fmt.Sprintf("INSERT INTO items_%d (id) VALUES (%[1]d)", i))
-		}
-		spec := specOf("items")
-		columns := must(w.source.ColumnsOf(w.Context(), spec))
-		spec.Table, spec.Sharded = "items_*", true
-		w.log.Must(w, fsm.PutMapping{Name: "items", Source: sourceName, Sources: []string{sourceName}, Target: "cache", Table: spec.Table,
-			Spec: must(json.Marshal(spec)), Columns: must(json.Marshal(columns))})
-		w.connect(harness.Distant(w.T, w.dsn.Addr, 30*time.Millisecond), nil)
-		w.start()
-		w.skip()
-		w.endNeed("items")
+		const shards, wantDescriptions = 10, 3
+		w.connectThroughProxy()
+		w.followShards(shards)
 
-		w.exec("SET GLOBAL log_output = 'TABLE'", "TRUNCATE mysql.general_log", "SET GLOBAL general_log = ON")
-		for round := range rounds {
-			for i := range shards {
-				w.exec(fmt.Sprintf("ALTER TABLE items_%d ADD c%d INT", i, round), fmt.Sprintf("UPDATE items_%d SET c%d = 1", i, round))
-			}
-		}
+		startLogging := []string{"SET GLOBAL log_output = 'TABLE'", "TRUNCATE mysql.general_log", "SET GLOBAL general_log = ON"}
+		w.unseen(slices.Concat(startLogging, migrationOf(shards, "c"))...)
 		keys := w.skip()
 		w.exec("SET GLOBAL general_log = OFF")
 
-		if got := len(slices.Compact(slices.Sorted(slices.Values(keys)))); got != shards {
-			w.Errorf("got %d different keys, want %d", got, shards)
+		if len(keys) != shards {
+			w.Errorf("got the keys %v, want one for each of %d shards", keys, shards)
+		}
+		const count = "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE '%AS in_table FROM information_schema.COLUMNS%' AND argument NOT LIKE '%general_log%'"
+		if got := must(strconv.Atoi(w.ask(count))); got != wantDescriptions {
+			w.Errorf("got %d descriptions for %d statements, want %d", got, shards, wantDescriptions)
+		}
+	})
+}
+
+// Statements and rows go on arriving while the reader describes the shards, and each shard is altered twice. A shape that served a
+// later statement would not fit the row that follows it.
+func TestShards_ReaderThatIsFarAwayFollowsTwoMigrationsWithoutARepair(t *testing.T) {
+	tier.Full(t)
+	eachPosition(t, func(w *world, _ *services.Instance) {
+		const shards = 40
+		w.connect(harness.Distant(w.T, w.dsn.Addr, 30*time.Millisecond), nil)
+		w.followShards(shards)
+
+		for _, column := range []string{"c0", "c1"} {
+			for alterAndUpdate := range slices.Chunk(migrationOf(shards, column), 2) {
+				w.exec(alterAndUpdate...)
+			}
+		}
+
+		if keys := w.skip(); len(keys) != shards {
+			w.Errorf("got the keys %v, want one for each of %d shards", keys, shards)
 		}
 		w.log.View(func(s *fsm.State) {
 			if need, isNeeded := s.NeedOf("items"); isNeeded {
 				w.Errorf("harmless statements have caused a repair: %s", need.Cause)
 			}
 		})
-		const count = "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE '%AS in_table FROM information_schema.COLUMNS%' AND argument NOT LIKE '%general_log%'"
-		descriptions := must(strconv.Atoi(w.ask(count)))
-		w.Logf("%d statements took %d descriptions", shards*rounds, descriptions)
-		if descriptions > shards*rounds*3/4 {
-			w.Errorf("got %d descriptions for %d statements, want far fewer", descriptions, shards*rounds)
-		}
 	})
+}
+
+// followShards creates shards of the mapping items with one row each, and waits until they are captured and need no reconciliation.
+func (w *world) followShards(shards int) {
+	for i := range shards {
+		w.exec(fmt.Sprintf("CREATE TABLE items_%d LIKE items", i), fmt.Sprintf("INSERT INTO items_%d (id) VALUES (%[1]d)", i))
+	}
+
+	spec := specOf("items")
+	columns := must(w.source.ColumnsOf(w.Context(), spec))
+	spec.Table, spec.Sharded = "items_*", true
+	w.log.Must(w, fsm.PutMapping{Name: "items", Source: sourceName, Sources: []string{sourceName}, Target: "cache", Table: spec.Table,
+		Spec: must(json.Marshal(spec)), Columns: must(json.Marshal(columns))})
+
+	w.start()
+	w.skip()
+	w.endNeed("items")
+}
+
+// migrationOf returns two statements for each shard, which add a column and fill it.
+func migrationOf(shards int, column string) (statements []string) {
+	for i := range shards {
+		statements = append(statements, fmt.Sprintf("ALTER TABLE items_%d ADD %s INT", i, column), fmt.Sprintf("UPDATE items_%d SET %s = 1", i, column))
+	}
+	return statements
 }
 
 // endNeed logs the reconciliation that a mapping needs, if any.
