@@ -188,9 +188,11 @@ func TestRound_IsSharedByCallersWithManyKeys(t *testing.T) {
 	}
 }
 
+// A round takes a further caller while it has at most pipelineMax such values. So two of these callers share one, and a third does not fit.
 func TestRound_TakesFewValuesOfUnknownSize(t *testing.T) {
 	withRounds(t, func(r *roundsRig) {
-		for caller := range 10 {
+		const callers = 10
+		for caller := range callers {
 			places := make([]place, pipelineMax)
 			for i := range places {
 				places[i].key = fmt.Sprint(caller, ":", i)
@@ -199,10 +201,17 @@ func TestRound_TakesFewValuesOfUnknownSize(t *testing.T) {
 		}
 		r.readers.Wait()
 
-		for _, keys := range r.pipelines {
-			if n := len(strings.Fields(keys)); n > 2*pipelineMax {
-				r.Errorf("a pipeline has %d keys, want at most %d", n, 2*pipelineMax)
-			}
+		sent, largest := 0, 0
+		for _, pipeline := range r.pipelines {
+			keys := len(strings.Fields(pipeline))
+			sent += keys
+			largest = max(largest, keys)
+		}
+		if sent != callers*pipelineMax {
+			r.Errorf("the pipelines have %d keys together, want %d", sent, callers*pipelineMax)
+		}
+		if largest != 2*pipelineMax {
+			r.Errorf("the largest pipeline has %d keys, want %d", largest, 2*pipelineMax)
 		}
 	})
 }
