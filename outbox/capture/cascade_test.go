@@ -179,20 +179,38 @@ func TestCascade_RandomStatementsNameEachChangedRow(t *testing.T) {
 	})
 }
 
+// An adopted cache gets the keys of a million rows, and this cascade has one more.
+func TestCascade_WhoseRowsAreTooManyEndsInAReconciliation(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 1_000), "UPDATE offers SET shop = 1",
+		"INSERT INTO offers (id, shop) SELECT a.id * 1000 + b.id, 1 FROM offers a, offers b WHERE a.id * 1000 + b.id <= 1000001")
+	w.skipIfCascadesAreLogged()
+	w.followAdopted("offers")
+
+	w.exec("DELETE FROM shops WHERE id = 1")
+	deletedAt := time.Now()
+	w.drain()
+	took := time.Since(deletedAt)
+	keys, needs := w.log.take()
+
+	// With the race detector, the read can time out before it reaches the limit. None of its timeouts is shorter than SnapshotIdleMax.
+	if took >= mysql.SnapshotIdleMax && strings.Contains(needs["offers"], "could not be read from the snapshot") {
+		t.Skipf("this machine cannot read a million rows in time; the read has ended after %v", took)
+	}
+	const want = fsm.CauseCascade + "shops, and they are more than 1000000"
+	if len(keys) > 0 || needs["offers"] != want {
+		t.Errorf("got %d keys and the needs %q, want no key and %q", len(keys), needs, want)
+	}
+}
+
 func TestCascade_WhoseRowsAreUnknownEndsInAReconciliation(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
 	// An XA commit makes the cascades of all databases on its server fall back, so this test has a server of its own.
-	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 1_000), "UPDATE offers SET shop = 1",
-		"INSERT INTO offers (id, shop) SELECT a.id * 1000 + b.id, 1 FROM offers a, offers b")
+	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9))
 	w.skipIfCascadesAreLogged()
 	w.followAdopted("offers")
-	w.exec("DELETE FROM shops WHERE id = 1")
-	if w.mariaDB {
-		w.expect("", "offers", "may have cascaded") // with the race detector, reading a million rows can time out first
-	} else {
-		w.expect("", "offers", "more than 1000000")
-	}
 
 	w.stop()
 	w.exec("DELETE FROM shops WHERE id = 2")
