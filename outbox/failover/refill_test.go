@@ -77,16 +77,38 @@ func TestMarker_FlushGetsABackfillThatStillSearchesForOrphans(t *testing.T) {
 	}
 }
 
+// An empty Redis has no stale key, so it only needs a backfill of its write-through caches. After the flush of one primary, that is enough
+// only if the others have lost nothing. Otherwise the adopted cache pages needs a repair too.
 func TestMarker_ClusterWithOneFlushedPrimaryIsNotEmpty(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	cluster := services.OwnCluster(t)
-	w := newMarked(t, rediscache.Config{Kind: rediscache.Cluster, Addrs: cluster.Addrs})
-	w.addUsers()
+	for name, c := range map[string]struct {
+		goesBack      bool
+		needs, repair string
+	}{
+		"the others keep their data":      {needs: "orders users", repair: backfillAndScan},
+		"another goes back to older data": {goesBack: true, needs: "orders pages users", repair: fullRepair},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := services.OwnCluster(t)
+			w := newMarked(t, rediscache.Config{Kind: rediscache.Cluster, Addrs: cluster.Addrs})
+			w.addUsers()
+			flushed, other := w.watch.markers[0], w.watch.markers[1]
 
-	owner := cluster.Owner("user:7")
-	w.do(cluster.Primaries[owner].Addr, "SET", "user:7", "old")
-	w.do(cluster.Primaries[(owner+1)%len(cluster.Primaries)].Addr, "FLUSHALL")
-	w.look()
-	w.wantRepair(backfillAndScan)
+			// An event makes the next look write newer markers.
+			older := w.do(other.Addr, "DUMP", other.Key)
+			w.Must(t, fsm.EnqueueEvents{Events: []fsm.RowRef{{Mapping: "orders", PK: `["1"]`}}})
+			w.look()
+			w.wantNeeds("")
+
+			w.do(flushed.Addr, "FLUSHALL")
+			if c.goesBack {
+				w.do(other.Addr, "RESTORE", other.Key, 0, older, "REPLACE")
+			}
+			w.look()
+			w.wantNeeds(c.needs)
+			w.wantRepair(c.repair)
+		})
+	}
 }
