@@ -137,7 +137,7 @@ func (b *bound) equals(other *bound) bool {
 // freshnessOf takes the covers by their patterns.
 func (b *bound) freshnessOf(covers map[string][]cover, k clock) freshness {
 	missing := func(template string) freshness {
-		return freshness{clock: k, isMissing: true, why: fmt.Sprintf("this Redis has no watermark for %s; adopt that key with quiesce apply, "+
+		return freshness{clock: k, isMissing: true, why: fmt.Sprintf("this Redis has no watermark for %s; adopt that key, "+
 			"and give the client the server and database of the cache's target", template)}
 	}
 	rests := covers[keytemplate.Pattern(b.template)]

@@ -97,8 +97,9 @@ func (t *Typed[K, V]) isDeclared(caches []declaration) bool {
 
 // problemOf returns why no cache removes the keys of a template and ends their leases, or "".
 func (t *Typed[K, V]) problemOf(template string, caches []declaration, hasKeys func(declaration) bool) string {
-	problem := fmt.Sprintf("no cache that this token can see covers %s. Add this line under caches in your Quiesce file, with the name of the table, "+
-		"and run quiesce apply: TABLE: {adopt: [%s]}", template, quoteYAML(template))
+	problem := fmt.Sprintf("no cache that this token can see covers %s. With the name of the table, run: quiesce cache adopt TABLE --key %s. "+
+		"If a file declares your caches, add this line under caches instead, and run quiesce apply: TABLE: {adopt: [%s]}",
+		template, quoteShell(template), quoteYAML(template))
 	for _, d := range caches {
 		guards := cmp.Or(d.GuardPrefix, guardPrefixDefault)
 		switch named := hasKeys(d); {
@@ -179,6 +180,8 @@ func plainName(table string) string {
 	}
 	return fmt.Sprintf("%.*s_%04x", bytesMax, name, uint16(crc32.ChecksumIEEE([]byte(table))))
 }
+
+func quoteShell(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 func quoteYAML(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
 

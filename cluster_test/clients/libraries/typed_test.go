@@ -198,6 +198,11 @@ func TestTyped_SaysWhenNothingKeepsItRightAndItsAdviceWorks(t *testing.T) {
 	if strings.Count(b.log.String(), "nothing keeps") != 3 {
 		t.Errorf("want 3 warnings with \"nothing keeps\", got:\n%s", b.log.String())
 	}
+
+	_, advice, _ := strings.Cut(b.log.String(), "covers page:{slug}:fr. With the name of the table, run: ")
+	command, _, _ := strings.Cut(advice, ". If")
+	shell.Must(t, strings.Replace(command, "TABLE", "articles", 1))
+	shell.Must(t, "quiesce export | grep -F 'page:{slug}:fr'")
 }
 
 func TestTyped_WarnsOnceBeforeTheFirstApplyAndNamesTablesAfterwards(t *testing.T) {
