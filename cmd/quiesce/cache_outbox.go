@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -208,7 +209,10 @@ func failureText(class, detail string) string {
 }
 
 // keyText returns a key as commands accept and print it: its parts, separated by commas.
-func keyText(pk []string) string { return strings.Join(pk, ",") }
+// The event for the keys of a whole table has no values.
+func keyText(pk []string) string {
+	return strings.ReplaceAll(strings.Join(pk, ","), mapping.NoValue, "(none)")
+}
 
 func (c *cli) outboxPrepared() *cobra.Command {
 	return ls(c, listing{use: "prepared", short: "List events whose transaction is still open", path: "/v1/outbox/prepared"},

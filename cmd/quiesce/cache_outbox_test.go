@@ -96,3 +96,10 @@ func TestOutbox_ReadsAsAPersonWantsIt(t *testing.T) {
 		}
 	}
 }
+
+func TestOutbox_ShowsTheMissingPartsOfAKeyInWords(t *testing.T) {
+	t.Parallel()
+	if got, want := keyText([]string{"7", "\x00"}), "7,(none)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

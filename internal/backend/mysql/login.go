@@ -27,7 +27,7 @@ var loginRefusals = map[uint16]string{
 	1049: "MySQL has no database of the name in %s; check its spelling",
 	1130: "MySQL allows no account to log in from this host; create the account in %s for this host",
 	1524: "MySQL does not know the user in %s, or lacks its authentication plugin; check the user name",
-	1698: "the account in %s logs in by the socket and without a password; use an account that has a password",
+	1698: "MySQL has no account of the name in %s for this host, or it logs in by the socket; use an account for this host that has a password",
 	1820: "the password of the account in %s has expired; set a new one with ALTER USER",
 	1862: "the password of the account in %s has expired; set a new one with ALTER USER",
 	3118: "the account in %s is locked; unlock it with ALTER USER ... ACCOUNT UNLOCK",

@@ -476,7 +476,7 @@ func (r *initRun) sayHowToStart() {
 	if len(configs) == 1 {
 		fmt.Fprint(r.out, "\nStart the node:\n\n")
 	} else {
-		fmt.Fprint(r.out, "\nCopy the folder to each machine, and start one node on each:\n\n")
+		fmt.Fprint(r.out, "\nCopy the folder to the machine of each node, and start the nodes:\n\n")
 	}
 
 	for _, path := range configs {
