@@ -17,7 +17,8 @@ type Storage struct {
 	Server string // ids are comparable only on one server
 	Grant  string // what the account needs to see them; empty if it does
 
-	ids map[string]string // by the name of the file
+	ids           map[string]string // by the name of the file
+	before, after map[string]string // the server's counts of DDL statements around the reading
 }
 
 // Storage reads the ids. The server goes through all its tables for that.
@@ -36,8 +37,50 @@ func (o *OutboxSource) Storage(ctx context.Context) (Storage, error) {
 	if id.Flavour == flavourMariaDB {
 		tables = "INNODB_SYS_TABLES"
 	}
-	return out, s.each(ctx, "SELECT NAME AS name, TABLE_ID AS id FROM information_schema."+tables+" WHERE NAME REGEXP ?", []any{"^" + filePattern(s.database) + "/"},
-		func(cell map[string]string) { out.ids[cell["name"]] = cell["id"] })
+
+	if out.before, err = o.countDDL(ctx); err != nil {
+		return out, err
+	}
+	if out.ids, err = o.readIDs(ctx, "TABLE_ID", tables); err != nil {
+		return out, err
+	}
+	out.after, err = o.countDDL(ctx)
+	return out, err
+}
+
+// Tablespaces reads the ids of the tables' files, which change together with those of [OutboxSource.Storage]. It waits for no lock,
+// but lacks the tables that share a file. It returns no ids for MariaDB, where Storage does not wait either.
+func (o *OutboxSource) Tablespaces(ctx context.Context) (Storage, error) {
+	id, err := o.source.Identity(ctx)
+	if err != nil || id.Flavour == flavourMariaDB {
+		return Storage{}, err
+	}
+	ids, err := o.readIDs(ctx, "SPACE", "INNODB_TABLESPACES_BRIEF")
+	return Storage{Server: fmt.Sprint(id.UUID, "/", id.ServerID), ids: ids}, err
+}
+
+func (o *OutboxSource) readIDs(ctx context.Context, column, view string) (map[string]string, error) {
+	ids := map[string]string{}
+	question := "SELECT NAME AS name, " + column + " AS id FROM information_schema." + view + " WHERE NAME REGEXP ?"
+	return ids, o.source.each(ctx, question, []any{"^" + filePattern(o.source.database) + "/"}, func(cell map[string]string) { ids[cell["name"]] = cell["id"] })
+}
+
+// replacingDDL has the server's counters of all statements that can empty a table, or put another one in its place.
+var replacingDDL = []string{"Com_truncate", "Com_create_table", "Com_alter_table", "Com_rename_table", "Com_drop_table", "Com_drop_db"}
+
+const optimizingDDL = "Com_optimize"
+
+func (o *OutboxSource) countDDL(ctx context.Context) (map[string]string, error) {
+	counts := map[string]string{}
+	question := "SHOW GLOBAL STATUS WHERE Variable_name IN ('" + optimizingDDL + "', '" + strings.Join(replacingDDL, "', '") + "')"
+	return counts, o.source.each(ctx, question, nil, func(cell map[string]string) { counts[cell["variable_name"]] = cell["value"] })
+}
+
+// OnlyOptimizedSince reports whether OPTIMIZE TABLE, which keeps all rows, is the only DDL that the server has begun since an
+// earlier reading.
+func (s Storage) OnlyOptimizedSince(earlier Storage) bool {
+	hasRun := func(counter string) bool { return s.after[counter] != earlier.before[counter] }
+	return s.Server == earlier.Server && hasRun(optimizingDDL) && !slices.ContainsFunc(replacingDDL, hasRun)
 }
 
 // Truncations returns how many TRUNCATE statements the server has begun since its start, or "" if it does not tell. Unlike

@@ -2,10 +2,12 @@ package catalog
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -15,7 +17,8 @@ import (
 // No trigger and no outbox row reports a TRUNCATE, so a barrier of such a cache needs a look for one that began after its own moment.
 // Only InnoDB's ids show which table was truncated. Reading them goes through all tables of the server, and MySQL waits for each that DDL
 // has locked. So a look asks for the server's count of TRUNCATE statements, and reads the ids only if that has changed. The server counts
-// a statement when it begins, so a count stands for the ids only if no TRUNCATE was running when they were read.
+// a statement when it begins, so a count stands for the ids only if no TRUNCATE was running when they were read. Most of these statements
+// concern other tables, so the ids are not read either while MySQL lists the same files for all tables that matter.
 //
 // A look logs nothing. A cache with other ids than at its last check counts as unchecked, which holds up its barriers until the next one.
 
@@ -29,6 +32,12 @@ type truncations struct {
 
 	ids    map[string]origin // by mapping
 	readAt time.Time         // when the reading of the ids ended
+}
+
+// baseline describes a server at a time since which no table of its caches was truncated unseen. Its parts may be empty.
+type baseline struct {
+	count string
+	files mysql.Storage
 }
 
 // outdates reports whether a mapping's tables have got other ids since its check. t is nil for a source without an outbox account.
@@ -53,7 +62,7 @@ func (c *TableChecks) LookForTruncations(source string, after time.Time) {
 // serveTruncationLooks makes the looks at one source that are asked for, until ctx ends.
 func (c *TableChecks) serveTruncationLooks(ctx context.Context, source string) {
 	t := c.truncations[source]
-	var count string
+	var known baseline
 	for {
 		select {
 		case <-t.asked:
@@ -67,7 +76,7 @@ func (c *TableChecks) serveTruncationLooks(ctx context.Context, source string) {
 		c.mu.Unlock()
 
 		var err error
-		count, err = c.lookForTruncations(ctx, source, count)
+		known, err = c.lookForTruncations(ctx, source, known)
 
 		c.mu.Lock()
 		if err == nil {
@@ -85,43 +94,48 @@ func (c *TableChecks) serveTruncationLooks(ctx context.Context, source string) {
 	}
 }
 
-// lookForTruncations reads the ids unless the server still has a known count. It returns the count for which the ids stand, or "". No
-// count outlasts an error, because a server that was restarted counts from zero.
-func (c *TableChecks) lookForTruncations(ctx context.Context, source, knownCount string) (count string, err error) {
+// lookForTruncations reads the ids unless the server still fits the known baseline, and returns the next one. No baseline outlasts an
+// error, because a server that was restarted counts from zero.
+func (c *TableChecks) lookForTruncations(ctx context.Context, source string, known baseline) (baseline, error) {
 	outbox := c.outboxes[source]
-	if count, err = outbox.Truncations(ctx); err != nil {
-		return "", err
+	count, err := outbox.Truncations(ctx)
+	if err != nil {
+		return baseline{}, err
 	}
-	if count != "" && count == knownCount {
-		return count, nil
+	if count != "" && count == known.count {
+		return known, nil
 	}
 
 	isRunning, waiting, err := outbox.Truncating(ctx)
 	if err != nil {
-		return "", err
+		return baseline{}, err
 	}
 
 	// If all further statements still wait for their locks, as behind a backup, no table has changed, and a reading would wait too.
 	// The second count shows that none of them has begun after the first.
-	if known, err := strconv.Atoi(knownCount); err == nil && count == strconv.Itoa(known+waiting) {
+	if before, err := strconv.Atoi(known.count); err == nil && count == strconv.Itoa(before+waiting) {
 		if again, err := outbox.Truncations(ctx); err == nil && again == count {
-			return knownCount, nil
+			return known, nil
 		}
 	}
 
-	if err := c.readIDs(ctx, source); err != nil || isRunning {
-		return "", err
+	// The caches are listed last, so that the files of no new cache enter the baseline without a comparison.
+	files, err := outbox.Tablespaces(ctx)
+	specs := c.specsWithoutBinlog(source)
+	if err != nil || !haveSameFiles(specs, known.files, files) { // the reading of the ids explains a missing privilege
+		if err := c.readIDs(ctx, source, specs); err != nil {
+			return baseline{}, err
+		}
 	}
-	return count, nil
+
+	if isRunning {
+		count = ""
+	}
+	return baseline{count, files}, nil
 }
 
-// readIDs notes the ids of each cache of a source that does not follow the binary log, and has those checked whose ids have changed.
-func (c *TableChecks) readIDs(ctx context.Context, source string) error {
-	storage, err := c.storageOf(ctx, source, time.Now())
-	if err != nil {
-		return err
-	}
-
+// specsWithoutBinlog returns the caches of a source that do not follow the binary log, by their names.
+func (c *TableChecks) specsWithoutBinlog(source string) map[string]mapping.Spec {
 	var records []fsm.Mapping
 	c.log.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool {
@@ -132,11 +146,39 @@ func (c *TableChecks) readIDs(ctx context.Context, source string) error {
 		})
 	})
 
-	ids := map[string]origin{}
+	specs := map[string]mapping.Spec{}
 	for _, record := range records {
 		if spec := mapping.SpecOf(record.Spec); spec.Way != mapping.WayBinlog {
-			ids[record.Name] = originOf(storage, spec)
+			specs[record.Name] = spec
 		}
+	}
+	return specs
+}
+
+// haveSameFiles reports whether the outbox table and all tables of some caches have files of their own, and still the same ones.
+func haveSameFiles(specs map[string]mapping.Spec, before, now mysql.Storage) bool {
+	tables := []string{outboxTable}
+	for _, spec := range specs {
+		tables = append(tables, spec.Tables()...)
+	}
+
+	mayDiffer := func(table string) bool {
+		id := now.Of(table)
+		return id == "" || id != before.Of(table)
+	}
+	return before.Server == now.Server && !slices.ContainsFunc(tables, mayDiffer)
+}
+
+// readIDs notes the ids of some caches, and has those checked whose ids have changed.
+func (c *TableChecks) readIDs(ctx context.Context, source string, specs map[string]mapping.Spec) error {
+	storage, err := c.storageOf(ctx, source, time.Now())
+	if err != nil {
+		return err
+	}
+
+	ids := map[string]origin{}
+	for name, spec := range specs {
+		ids[name] = originOf(storage, spec)
 	}
 
 	c.mu.Lock()

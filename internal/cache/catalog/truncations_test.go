@@ -247,3 +247,85 @@ func TestOutboxTable_CausesARepairIfEmptiedButNotAfterAnUpgradeOrARestart(t *tes
 	pair.StartMySQL()
 	c.expectNeedOfNewLeader("a restart", "")
 }
+
+// MySQL cannot list the ids of any table while DDL waits for a lock on one.
+func TestTruncations_OfOtherTablesHoldUpNoLookWhileDDLWaits(t *testing.T) {
+	t.Parallel()
+	dsn := services.Own(t).MySQLDSN
+	c := newCheckedCache(t, dsn)
+	c.exec("CREATE TABLE staging (id INT PRIMARY KEY)", "CREATE TABLE other (id INT PRIMARY KEY)")
+	c.serveLooks()
+	c.awaitLook()
+
+	db := services.Open(t, dsn)
+	backup, err := db.Begin()
+	c.check(err)
+	defer backup.Rollback()
+	services.Exec(t, backup, "SELECT * FROM other")
+	altered := make(chan error, 1)
+	go func() {
+		_, err := db.Exec("ALTER TABLE other COMMENT 'migrated'")
+		altered <- err
+	}()
+	harness.Until(t, "the ALTER waits", func() bool {
+		return services.Value[int](t, db, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for table metadata lock'") > 0
+	})
+
+	c.exec("TRUNCATE staging")
+	c.awaitLook()
+	if !c.isChecked() {
+		t.Error("after the TRUNCATE of another table, the cache no longer counts as checked")
+	}
+
+	c.check(backup.Rollback())
+	c.check(<-altered)
+	c.exec("TRUNCATE t")
+	c.awaitLook()
+	if c.isChecked() {
+		t.Error("after its own TRUNCATE, the cache still counts as checked")
+	}
+}
+
+func TestTruncations_AreSeenInASharedTablespace(t *testing.T) {
+	t.Parallel()
+	dsn := services.Own(t).MySQLDSN
+	c := newCheckedCache(t, dsn)
+	if strings.Contains(services.Value[string](t, services.Open(t, dsn), "SELECT VERSION()"), "MariaDB") {
+		t.Skip("only MySQL is asked for its tablespaces")
+	}
+	c.exec("ALTER TABLE t TABLESPACE innodb_system")
+	c.expectNeedOfNewLeader("a move to another tablespace", "rebuilt")
+	c.serveLooks()
+	c.awaitLook()
+
+	c.exec("TRUNCATE t")
+	c.awaitLook()
+	if c.isChecked() {
+		t.Error("after its TRUNCATE, the cache still counts as checked")
+	}
+}
+
+func TestOutboxTable_CausesNoRepairIfItWasOnlyOptimized(t *testing.T) {
+	t.Parallel()
+	c := newCheckedCache(t, services.Own(t).MySQLDSN)
+	const optimize, cause = "OPTIMIZE TABLE quiesce_outbox", "quiesce_outbox was truncated"
+
+	for _, step := range []struct {
+		statements []string
+		cause      string
+	}{
+		{[]string{optimize}, ""},
+		{[]string{optimize}, ""},
+		{[]string{"TRUNCATE quiesce_outbox", optimize}, cause},
+		{append(append([]string{"DROP TABLE quiesce_outbox"}, mysql.OutboxTables...), optimize), cause},
+		{[]string{optimize}, ""},
+	} {
+		before := c.checks.record("m").OutboxID
+		c.exec(step.statements...)
+		harness.Until(t, "the new id is logged", func() bool {
+			c.checks.Round(t.Context())
+			return c.checks.record("m").OutboxID != before
+		})
+		c.expectNeed(step.statements[0], step.cause)
+	}
+}

@@ -124,6 +124,8 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 // field of its own, because earlier releases compare the others as a text.
 type origin struct{ server, table, triggers, outbox string }
 
+const outboxTable = "quiesce_outbox"
+
 // wrong is in place of a part of an origin while changes are missed because of it.
 const wrong = "wrong"
 
@@ -220,7 +222,7 @@ func originOf(storage mysql.Storage, spec mapping.Spec) origin {
 
 	found := origin{server: digest(storage.Server), table: digest(ids)}
 	if spec.Way != mapping.WayBinlog {
-		found.outbox = digest(storage.Of("quiesce_outbox"))
+		found.outbox = digest(storage.Of(outboxTable))
 	}
 	return found
 }
@@ -273,8 +275,12 @@ func sameDatabase(ctx context.Context, name string, source, outbox fingerprinted
 // storageReading is the storage of a source, with the time before it was read.
 type storageReading struct {
 	mysql.Storage
-	began time.Time
+	began     time.Time
+	optimized rebuild // the last one of the outbox table that has certainly kept its rows
 }
+
+// rebuild has the digests of a table's former and new id.
+type rebuild struct{ from, to string }
 
 // storageOf returns a reading that was begun after a moment. The mappings of one round share it.
 func (c *TableChecks) storageOf(ctx context.Context, source string, since time.Time) (_ mysql.Storage, err error) {
@@ -290,10 +296,21 @@ func (c *TableChecks) storageOf(ctx context.Context, source string, since time.T
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if last.began.After(c.storage[source].began) {
+	if former := c.storage[source]; last.began.After(former.began) {
+		last.optimized = former.optimized
+		if ids := (rebuild{digest(former.Of(outboxTable)), digest(last.Of(outboxTable))}); ids.from != ids.to && last.OnlyOptimizedSince(former.Storage) {
+			last.optimized = ids
+		}
 		c.storage[source] = last
 	}
 	return last.Storage, nil
+}
+
+// isOptimized reports whether the outbox table of a source has changed its id by an OPTIMIZE TABLE alone.
+func (c *TableChecks) isOptimized(source string, ids rebuild) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.storage[source].optimized == ids
 }
 
 // conclude logs what follows from an observation, and returns the origin to remember. Changes were missed while the
@@ -341,7 +358,7 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 		command.Origin = found.String()
 	case differs(was.table, found.table):
 		command.Need = "its table was truncated, restored or rebuilt"
-	case differs(was.outbox, found.outbox):
+	case differs(was.outbox, found.outbox) && !c.isOptimized(record.Source, rebuild{was.outbox, found.outbox}):
 		command.Need = "the table quiesce_outbox was truncated, restored or rebuilt, and may have lost changes"
 	}
 
