@@ -17,70 +17,77 @@ type Storage struct {
 	Server string // ids are comparable only on one server
 	Grant  string // what the account needs to see them; empty if it does
 
-	ids           map[string]string // by the name of the file
-	before, after map[string]string // the server's counts of DDL statements around the reading
+	ids   tableIDs
+	files tableIDs // the ids of the tablespaces, which were read first; only on MySQL
+
+	before, after ddlCounts // around the reading; before is nil if a statement that it counts may still have been running
+}
+
+// tableIDs has one kind of id for the tables and partitions of a database.
+type tableIDs struct {
+	byName  map[string]string
+	pattern func(name string) string // returns a regular expression for a name as the server lists it
 }
 
 // Storage reads the ids. The server goes through all its tables for that.
 func (o *OutboxSource) Storage(ctx context.Context) (Storage, error) {
-	s := o.source
-	id, err := s.Identity(ctx)
+	id, err := o.source.Identity(ctx)
 	if err != nil {
 		return Storage{}, err
 	}
 	a, err := o.account(ctx)
-	out := Storage{Server: fmt.Sprint(id.UUID, "/", id.ServerID), Grant: strings.Join(a.lacks(privilege{"PROCESS", everywhere}), ""), ids: map[string]string{}}
+	out := Storage{Server: serverOf(id), Grant: strings.Join(a.lacks(privilege{"PROCESS", everywhere}), "")}
 	if err != nil || out.Grant != "" {
 		return out, err
 	}
-	tables := "INNODB_TABLES"
-	if id.Flavour == flavourMariaDB {
-		tables = "INNODB_SYS_TABLES"
-	}
 
-	if out.before, err = o.countDDL(ctx); err != nil {
+	if out.before, err = o.countEndedDDL(ctx); err != nil {
 		return out, err
 	}
-	if out.ids, err = o.readIDs(ctx, "TABLE_ID", tables); err != nil {
+	tables := "INNODB_SYS_TABLES"
+	if id.Flavour != flavourMariaDB {
+		tables = "INNODB_TABLES"
+		out.files = o.readFiles(ctx)
+	}
+	if out.ids, err = o.readIDs(ctx, "TABLE_ID", tables, filePattern); err != nil {
 		return out, err
 	}
 	out.after, err = o.countDDL(ctx)
 	return out, err
 }
 
-// Tablespaces reads the ids of the tables' files, which change together with those of [OutboxSource.Storage]. It waits for no lock,
-// but lacks the tables that share a file. It returns no ids for MariaDB, where Storage does not wait either.
-func (o *OutboxSource) Tablespaces(ctx context.Context) (Storage, error) {
-	id, err := o.source.Identity(ctx)
-	if err != nil || id.Flavour == flavourMariaDB {
-		return Storage{}, err
+func serverOf(id Identity) string { return fmt.Sprint(id.UUID, "/", id.ServerID) }
+
+// IsCurrent reports whether some tables certainly still have the ids of a reading. Unlike another reading, it waits for no lock.
+// It can only tell on MySQL, and only for tables that have files of their own, which are replaced together with the ids.
+func (o *OutboxSource) IsCurrent(ctx context.Context, reading Storage, tables []string) bool {
+	if len(reading.files.byName) == 0 {
+		return false
 	}
-	ids, err := o.readIDs(ctx, "SPACE", "INNODB_TABLESPACES_BRIEF")
-	return Storage{Server: fmt.Sprint(id.UUID, "/", id.ServerID), ids: ids}, err
+	if id, err := o.source.Identity(ctx); err != nil || serverOf(id) != reading.Server {
+		return false
+	}
+
+	files := o.readFiles(ctx)
+	return !slices.ContainsFunc(tables, func(table string) bool {
+		id := files.of(table)
+		return id == "" || id != reading.files.of(table)
+	})
 }
 
-func (o *OutboxSource) readIDs(ctx context.Context, column, view string) (map[string]string, error) {
-	ids := map[string]string{}
+// readFiles returns no ids after an error, because the reading of the tables' ids does without them.
+func (o *OutboxSource) readFiles(ctx context.Context) tableIDs {
+	files, err := o.readIDs(ctx, "SPACE", "INNODB_TABLESPACES_BRIEF", regexp.QuoteMeta)
+	if err != nil {
+		return tableIDs{}
+	}
+	return files
+}
+
+func (o *OutboxSource) readIDs(ctx context.Context, column, view string, pattern func(string) string) (tableIDs, error) {
+	ids := tableIDs{byName: map[string]string{}, pattern: pattern}
 	question := "SELECT NAME AS name, " + column + " AS id FROM information_schema." + view + " WHERE NAME REGEXP ?"
-	return ids, o.source.each(ctx, question, []any{"^" + filePattern(o.source.database) + "/"}, func(cell map[string]string) { ids[cell["name"]] = cell["id"] })
-}
-
-// replacingDDL has the server's counters of all statements that can empty a table, or put another one in its place.
-var replacingDDL = []string{"Com_truncate", "Com_create_table", "Com_alter_table", "Com_rename_table", "Com_drop_table", "Com_drop_db"}
-
-const optimizingDDL = "Com_optimize"
-
-func (o *OutboxSource) countDDL(ctx context.Context) (map[string]string, error) {
-	counts := map[string]string{}
-	question := "SHOW GLOBAL STATUS WHERE Variable_name IN ('" + optimizingDDL + "', '" + strings.Join(replacingDDL, "', '") + "')"
-	return counts, o.source.each(ctx, question, nil, func(cell map[string]string) { counts[cell["variable_name"]] = cell["value"] })
-}
-
-// OnlyOptimizedSince reports whether OPTIMIZE TABLE, which keeps all rows, is the only DDL that the server has begun since an
-// earlier reading.
-func (s Storage) OnlyOptimizedSince(earlier Storage) bool {
-	hasRun := func(counter string) bool { return s.after[counter] != earlier.before[counter] }
-	return s.Server == earlier.Server && hasRun(optimizingDDL) && !slices.ContainsFunc(replacingDDL, hasRun)
+	return ids, o.source.each(ctx, question, []any{"^" + pattern(o.source.database) + "/"}, func(cell map[string]string) { ids.byName[cell["name"]] = cell["id"] })
 }
 
 // Truncations returns how many TRUNCATE statements the server has begun since its start, or "" if it does not tell. Unlike
@@ -110,11 +117,17 @@ func (o *OutboxSource) Truncating(ctx context.Context) (mayRun bool, waiting int
 }
 
 // Of returns the ids of a table as one text, or "" if they are not known.
-func (s Storage) Of(table string) string {
+func (s Storage) Of(table string) string { return s.ids.of(table) }
+
+func (t tableIDs) of(table string) string {
+	if len(t.byName) == 0 {
+		return ""
+	}
+
 	var exact, folded []string
-	pattern := "/" + filePattern(table) + "(#[pP]#.*)?$"
+	pattern := "/" + t.pattern(table) + "(#[pP]#.*)?$"
 	same, similar := regexp.MustCompile(pattern), regexp.MustCompile("(?i)"+pattern)
-	for name, id := range s.ids {
+	for name, id := range t.byName {
 		if same.MatchString(name) {
 			exact = append(exact, id)
 		} else if similar.MatchString(name) {

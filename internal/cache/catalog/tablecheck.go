@@ -46,7 +46,7 @@ type checkedTriggers interface {
 	fingerprinted
 	Triggers(ctx context.Context, spec mysql.TriggerSpec) (mysql.TriggerState, error)
 	Storage(ctx context.Context) (mysql.Storage, error)
-	Tablespaces(ctx context.Context) (mysql.Storage, error)
+	IsCurrent(ctx context.Context, reading mysql.Storage, tables []string) bool
 	Truncations(ctx context.Context) (count string, err error)
 	Truncating(ctx context.Context) (mayRun bool, waiting int, err error)
 }

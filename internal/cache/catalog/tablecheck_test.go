@@ -33,11 +33,11 @@ func (w *tableWorld) Triggers(context.Context, mysql.TriggerSpec) (mysql.Trigger
 	return w.triggers, nil
 }
 
-func (*tableWorld) Storage(context.Context) (mysql.Storage, error)     { return mysql.Storage{}, nil }
-func (*tableWorld) Tablespaces(context.Context) (mysql.Storage, error) { return mysql.Storage{}, nil }
-func (*tableWorld) Truncations(context.Context) (string, error)        { return "0", nil }
-func (*tableWorld) Truncating(context.Context) (bool, int, error)      { return false, 0, nil }
-func (*tableWorld) Fingerprint(context.Context) (string, error)        { return "", nil }
+func (*tableWorld) Storage(context.Context) (mysql.Storage, error)          { return mysql.Storage{}, nil }
+func (*tableWorld) IsCurrent(context.Context, mysql.Storage, []string) bool { return false }
+func (*tableWorld) Truncations(context.Context) (string, error)             { return "0", nil }
+func (*tableWorld) Truncating(context.Context) (bool, int, error)           { return false, 0, nil }
+func (*tableWorld) Fingerprint(context.Context) (string, error)             { return "", nil }
 
 func TestTableChecks_SayOnceThatTriggersAreLostAndReconcileWhatWasMissed(t *testing.T) {
 	t.Parallel()

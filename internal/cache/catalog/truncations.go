@@ -2,12 +2,10 @@ package catalog
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -18,7 +16,7 @@ import (
 // Only InnoDB's ids show which table was truncated. Reading them goes through all tables of the server, and MySQL waits for each that DDL
 // has locked. So a look asks for the server's count of TRUNCATE statements, and reads the ids only if that has changed. The server counts
 // a statement when it begins, so a count stands for the ids only if no TRUNCATE was running when they were read. Most of these statements
-// concern other tables, so the ids are not read either while MySQL lists the same files for all tables that matter.
+// concern other tables, so the last reading serves again if MySQL can show without a lock that it is current.
 //
 // A look logs nothing. A cache with other ids than at its last check counts as unchecked, which holds up its barriers until the next one.
 
@@ -32,12 +30,6 @@ type truncations struct {
 
 	ids    map[string]origin // by mapping
 	readAt time.Time         // when the reading of the ids ended
-}
-
-// baseline describes a server at a time since which no table of its caches was truncated unseen. Its parts may be empty.
-type baseline struct {
-	count string
-	files mysql.Storage
 }
 
 // outdates reports whether a mapping's tables have got other ids since its check. t is nil for a source without an outbox account.
@@ -62,7 +54,7 @@ func (c *TableChecks) LookForTruncations(source string, after time.Time) {
 // serveTruncationLooks makes the looks at one source that are asked for, until ctx ends.
 func (c *TableChecks) serveTruncationLooks(ctx context.Context, source string) {
 	t := c.truncations[source]
-	var known baseline
+	var count string
 	for {
 		select {
 		case <-t.asked:
@@ -76,7 +68,7 @@ func (c *TableChecks) serveTruncationLooks(ctx context.Context, source string) {
 		c.mu.Unlock()
 
 		var err error
-		known, err = c.lookForTruncations(ctx, source, known)
+		count, err = c.lookForTruncations(ctx, source, count)
 
 		c.mu.Lock()
 		if err == nil {
@@ -94,48 +86,38 @@ func (c *TableChecks) serveTruncationLooks(ctx context.Context, source string) {
 	}
 }
 
-// lookForTruncations reads the ids unless the server still fits the known baseline, and returns the next one. No baseline outlasts an
-// error, because a server that was restarted counts from zero.
-func (c *TableChecks) lookForTruncations(ctx context.Context, source string, known baseline) (baseline, error) {
+// lookForTruncations reads the ids unless the server still has a known count. It returns the count for which the ids stand, or "". No
+// count outlasts an error, because a server that was restarted counts from zero.
+func (c *TableChecks) lookForTruncations(ctx context.Context, source, knownCount string) (count string, err error) {
 	outbox := c.outboxes[source]
-	count, err := outbox.Truncations(ctx)
-	if err != nil {
-		return baseline{}, err
+	if count, err = outbox.Truncations(ctx); err != nil {
+		return "", err
 	}
-	if count != "" && count == known.count {
-		return known, nil
+	if count != "" && count == knownCount {
+		return count, nil
 	}
 
 	isRunning, waiting, err := outbox.Truncating(ctx)
 	if err != nil {
-		return baseline{}, err
+		return "", err
 	}
 
 	// If all further statements still wait for their locks, as behind a backup, no table has changed, and a reading would wait too.
 	// The second count shows that none of them has begun after the first.
-	if before, err := strconv.Atoi(known.count); err == nil && count == strconv.Itoa(before+waiting) {
+	if known, err := strconv.Atoi(knownCount); err == nil && count == strconv.Itoa(known+waiting) {
 		if again, err := outbox.Truncations(ctx); err == nil && again == count {
-			return known, nil
+			return knownCount, nil
 		}
 	}
 
-	// The caches are listed last, so that the files of no new cache enter the baseline without a comparison.
-	files, err := outbox.Tablespaces(ctx)
-	specs := c.specsWithoutBinlog(source)
-	if err != nil || !haveSameFiles(specs, known.files, files) { // the reading of the ids explains a missing privilege
-		if err := c.readIDs(ctx, source, specs); err != nil {
-			return baseline{}, err
-		}
+	if err := c.readIDs(ctx, source); err != nil || isRunning {
+		return "", err
 	}
-
-	if isRunning {
-		count = ""
-	}
-	return baseline{count, files}, nil
+	return count, nil
 }
 
-// specsWithoutBinlog returns the caches of a source that do not follow the binary log, by their names.
-func (c *TableChecks) specsWithoutBinlog(source string) map[string]mapping.Spec {
+// readIDs notes the ids of each cache of a source that does not follow the binary log, and has those checked whose ids have changed.
+func (c *TableChecks) readIDs(ctx context.Context, source string) (err error) {
 	var records []fsm.Mapping
 	c.log.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool {
@@ -146,34 +128,21 @@ func (c *TableChecks) specsWithoutBinlog(source string) map[string]mapping.Spec 
 		})
 	})
 
-	specs := map[string]mapping.Spec{}
+	specs, tables := map[string]mapping.Spec{}, []string{outboxTable}
 	for _, record := range records {
 		if spec := mapping.SpecOf(record.Spec); spec.Way != mapping.WayBinlog {
 			specs[record.Name] = spec
+			tables = append(tables, spec.Tables()...)
 		}
 	}
-	return specs
-}
 
-// haveSameFiles reports whether the outbox table and all tables of some caches have files of their own, and still the same ones.
-func haveSameFiles(specs map[string]mapping.Spec, before, now mysql.Storage) bool {
-	tables := []string{outboxTable}
-	for _, spec := range specs {
-		tables = append(tables, spec.Tables()...)
-	}
-
-	mayDiffer := func(table string) bool {
-		id := now.Of(table)
-		return id == "" || id != before.Of(table)
-	}
-	return before.Server == now.Server && !slices.ContainsFunc(tables, mayDiffer)
-}
-
-// readIDs notes the ids of some caches, and has those checked whose ids have changed.
-func (c *TableChecks) readIDs(ctx context.Context, source string, specs map[string]mapping.Spec) error {
-	storage, err := c.storageOf(ctx, source, time.Now())
-	if err != nil {
-		return err
+	c.mu.Lock()
+	storage := c.storage[source].Storage
+	c.mu.Unlock()
+	if !c.outboxes[source].IsCurrent(ctx, storage, tables) {
+		if storage, err = c.storageOf(ctx, source, time.Now()); err != nil {
+			return err
+		}
 	}
 
 	ids := map[string]origin{}

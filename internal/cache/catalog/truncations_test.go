@@ -169,14 +169,8 @@ func TestTruncations_ThatHaveWaitedForALockAreSeenToo(t *testing.T) {
 		return isRunning
 	})
 
-	// MySQL lets this look wait for the lock too, and MariaDB answers with the former id.
-	readings := c.counted.readings.Load()
 	c.serveLooks()
-	c.checks.LookForTruncations("s", time.Now())
-	harness.Until(t, "a look reads the ids", func() bool { return c.counted.readings.Load() > readings })
-	if strings.Contains(services.Value[string](t, services.Open(t, dsn), "SELECT VERSION()"), "MariaDB") {
-		c.awaitLook()
-	}
+	c.awaitLook()
 
 	c.check(reader.Rollback())
 	c.check(<-truncated)
@@ -256,6 +250,8 @@ func TestTruncations_OfOtherTablesHoldUpNoLookWhileDDLWaits(t *testing.T) {
 	c.exec("CREATE TABLE staging (id INT PRIMARY KEY)", "CREATE TABLE other (id INT PRIMARY KEY)")
 	c.serveLooks()
 	c.awaitLook()
+	c.exec("OPTIMIZE TABLE quiesce_outbox") // the next check must serve the look, although it has found other ids
+	c.checks.Round(t.Context())
 
 	db := services.Open(t, dsn)
 	backup, err := db.Begin()
@@ -327,5 +323,60 @@ func TestOutboxTable_CausesNoRepairIfItWasOnlyOptimized(t *testing.T) {
 			return c.checks.record("m").OutboxID != before
 		})
 		c.expectNeed(step.statements[0], step.cause)
+	}
+}
+
+func TestOutboxTable_CausesARepairIfItsTruncateHasWaitedDuringACheck(t *testing.T) {
+	t.Parallel()
+	dsn := services.Own(t).MySQLDSN
+	c := newCheckedCache(t, dsn)
+	db := services.Open(t, dsn)
+	if !strings.Contains(services.Value[string](t, db, "SELECT VERSION()"), "MariaDB") {
+		t.Skip("MySQL lets the check wait too")
+	}
+
+	writer, err := db.Begin()
+	c.check(err)
+	defer writer.Rollback()
+	services.Exec(t, writer, "INSERT INTO t VALUES (1)")
+	truncated := make(chan error, 1)
+	go func() {
+		_, err := db.Exec("TRUNCATE quiesce_outbox")
+		truncated <- err
+	}()
+	harness.Until(t, "the TRUNCATE waits", func() bool {
+		_, waiting, _ := c.outbox.Truncating(t.Context())
+		return waiting == 1
+	})
+	_, err = c.checks.storageOf(t.Context(), "s", time.Now())
+	c.check(err)
+
+	c.check(writer.Commit())
+	c.check(<-truncated)
+	c.checks.Round(t.Context())
+	c.expectNeed("a TRUNCATE that has waited", "quiesce_outbox was truncated")
+}
+
+func TestTruncations_AreToldApartForNamesThatTheServerEncodes(t *testing.T) {
+	t.Parallel()
+	dsn := services.Own(t).MySQLDSN
+	c := newCheckedCache(t, dsn)
+	if strings.Contains(services.Value[string](t, services.Open(t, dsn), "SELECT VERSION()"), "MariaDB") {
+		t.Skip("only MySQL is asked for its tablespaces")
+	}
+
+	for _, table := range []string{"order-items", "Größe", "d$x"} {
+		c.exec("CREATE TABLE `" + table + "` (id INT PRIMARY KEY) PARTITION BY HASH (id) PARTITIONS 2")
+		reading, err := c.outbox.Storage(t.Context())
+		c.check(err)
+		c.exec("TRUNCATE t")
+		if !c.outbox.IsCurrent(t.Context(), reading, []string{table}) {
+			t.Errorf("the id of %s is not current after the TRUNCATE of another table", table)
+		}
+
+		c.exec("TRUNCATE `" + table + "`")
+		if c.outbox.IsCurrent(t.Context(), reading, []string{table}) {
+			t.Errorf("the id of %s is still current after its TRUNCATE", table)
+		}
 	}
 }

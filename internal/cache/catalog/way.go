@@ -298,7 +298,7 @@ func (c *TableChecks) storageOf(ctx context.Context, source string, since time.T
 	defer c.mu.Unlock()
 	if former := c.storage[source]; last.began.After(former.began) {
 		last.optimized = former.optimized
-		if ids := (rebuild{digest(former.Of(outboxTable)), digest(last.Of(outboxTable))}); ids.from != ids.to && last.OnlyOptimizedSince(former.Storage) {
+		if ids := (rebuild{digest(former.Of(outboxTable)), digest(last.Of(outboxTable))}); ids.from != ids.to && last.KeepsOutboxOf(former.Storage) {
 			last.optimized = ids
 		}
 		c.storage[source] = last

@@ -1,0 +1,52 @@
+package mysql
+
+import (
+	"context"
+	"maps"
+	"regexp"
+	"strings"
+)
+
+// An OPTIMIZE TABLE gives the outbox table a new id, as a TRUNCATE does, but keeps its rows. The server's counts of statements tell them apart.
+
+// ddlCounts has the counters in replacingDDL, and the fingerprint of the running server, because a restart resets them.
+type ddlCounts map[string]string
+
+// replacingDDL has the server's counters of all statements that can empty a table, or put another one in its place.
+var replacingDDL = []string{"Com_truncate", "Com_create_table", "Com_alter_table", "Com_rename_table", "Com_drop_table", "Com_drop_db"}
+
+var mayReplace = regexp.MustCompile(`(?i)\b(truncate|create|alter|rename|drop)\b`)
+
+// KeepsOutboxOf reports whether no statement can have emptied or replaced the outbox table since an earlier reading.
+func (s Storage) KeepsOutboxOf(earlier Storage) bool {
+	return earlier.before != nil && maps.Equal(earlier.before, s.after)
+}
+
+// countDDL returns nil if the server does not tell.
+func (o *OutboxSource) countDDL(ctx context.Context) (counts ddlCounts, err error) {
+	counts = ddlCounts{}
+	question := "SHOW GLOBAL STATUS WHERE Variable_name IN ('" + strings.Join(replacingDDL, "', '") + "')"
+	err = o.source.each(ctx, question, nil, func(cell map[string]string) { counts[cell["variable_name"]] = cell["value"] })
+	if err != nil || len(counts) < len(replacingDDL) {
+		return nil, err
+	}
+
+	counts["server"], err = o.Fingerprint(ctx)
+	return counts, err
+}
+
+// countEndedDDL also returns nil if such a statement may be running on the outbox table, because the server counts it when it begins.
+func (o *OutboxSource) countEndedDDL(ctx context.Context) (ddlCounts, error) {
+	counts, err := o.countDDL(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	const question = "SELECT INFO AS statement FROM information_schema.PROCESSLIST WHERE INFO LIKE '%quiesce_outbox%'"
+	err = o.source.eachVia(ctx, o.source.pool, question, nil, func(cell map[string]string) {
+		if mayReplace.MatchString(cell["statement"]) {
+			counts = nil
+		}
+	})
+	return counts, err
+}
