@@ -311,13 +311,17 @@ func TestOutboxTable_CausesNoRepairIfItWasOnlyOptimized(t *testing.T) {
 		cause      string
 	}{
 		{[]string{optimize}, ""},
-		{[]string{optimize}, ""},
+		{[]string{optimize, optimize}, ""},
 		{[]string{"TRUNCATE quiesce_outbox", optimize}, cause},
 		{append(append([]string{"DROP TABLE quiesce_outbox"}, mysql.OutboxTables...), optimize), cause},
 		{[]string{optimize}, ""},
 	} {
 		before := c.checks.record("m").OutboxID
-		c.exec(step.statements...)
+		for _, statement := range step.statements {
+			c.exec(statement)
+			_, err := c.checks.storageOf(t.Context(), "s", time.Now()) // as the check of another cache does
+			c.check(err)
+		}
 		harness.Until(t, "the new id is logged", func() bool {
 			c.checks.Round(t.Context())
 			return c.checks.record("m").OutboxID != before

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -275,12 +276,11 @@ func sameDatabase(ctx context.Context, name string, source, outbox fingerprinted
 // storageReading is the storage of a source, with the time before it was read.
 type storageReading struct {
 	mysql.Storage
-	began     time.Time
-	optimized rebuild // the last one of the outbox table that has certainly kept its rows
-}
+	began time.Time
 
-// rebuild has the digests of a table's former and new id.
-type rebuild struct{ from, to string }
+	// outboxIDs has the digests of the ids that the outbox table has had since it may last have lost rows. OPTIMIZE TABLE adds one.
+	outboxIDs []string
+}
 
 // storageOf returns a reading that was begun after a moment. The mappings of one round share it.
 func (c *TableChecks) storageOf(ctx context.Context, source string, since time.Time) (_ mysql.Storage, err error) {
@@ -297,20 +297,25 @@ func (c *TableChecks) storageOf(ctx context.Context, source string, since time.T
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if former := c.storage[source]; last.began.After(former.began) {
-		last.optimized = former.optimized
-		if ids := (rebuild{digest(former.Of(outboxTable)), digest(last.Of(outboxTable))}); ids.from != ids.to && last.KeepsOutboxOf(former.Storage) {
-			last.optimized = ids
+		switch id := digest(last.Of(outboxTable)); {
+		case former.Server == last.Server && former.Of(outboxTable) == last.Of(outboxTable):
+			last.outboxIDs = former.outboxIDs
+		case last.KeepsOutboxOf(former.Storage):
+			last.outboxIDs = append(former.outboxIDs, id)
+		default:
+			last.outboxIDs = []string{id}
 		}
 		c.storage[source] = last
 	}
 	return last.Storage, nil
 }
 
-// isOptimized reports whether the outbox table of a source has changed its id by an OPTIMIZE TABLE alone.
-func (c *TableChecks) isOptimized(source string, ids rebuild) bool {
+// keptOutbox reports whether the outbox table of a source has certainly kept its rows between two of its ids.
+func (c *TableChecks) keptOutbox(source, former, present string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.storage[source].optimized == ids
+	ids := c.storage[source].outboxIDs
+	return slices.Contains(ids, former) && slices.Contains(ids, present)
 }
 
 // conclude logs what follows from an observation, and returns the origin to remember. Changes were missed while the
@@ -358,7 +363,7 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 		command.Origin = found.String()
 	case differs(was.table, found.table):
 		command.Need = "its table was truncated, restored or rebuilt"
-	case differs(was.outbox, found.outbox) && !c.isOptimized(record.Source, rebuild{was.outbox, found.outbox}):
+	case differs(was.outbox, found.outbox) && !c.keptOutbox(record.Source, was.outbox, found.outbox):
 		command.Need = "the table quiesce_outbox was truncated, restored or rebuilt, and may have lost changes"
 	}
 
