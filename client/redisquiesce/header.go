@@ -70,9 +70,10 @@ func typeTagOf(stored []byte) byte {
 	return byte(binary.BigEndian.Uint64(stored[prefixBytes:]) >> tagShift)
 }
 
-func newFillID(typeTag byte) []byte {
+// newFillID takes the type's byte from the header, as hasFillID does, because that byte is random in a header without a time.
+func newFillID(header []byte) []byte {
 	id := binary.BigEndian.AppendUint64(nil, rand.Uint64())
-	id[0] = ^typeTag
+	id[0] = ^typeTagOf(header)
 	return id
 }
 

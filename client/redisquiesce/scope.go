@@ -222,10 +222,12 @@ func (s *scope) finish(req *request, e *entry) {
 		copy(e.value, newHeader(req.prefix, e.loadedMs, t.id[0]))
 		return
 	}
+
+	header := newHeader(envelopePrefix(req.prefix), e.loadedMs, t.id[0])
 	if needsFillID {
-		parts.id = newFillID(t.id[0])
+		parts.id = newFillID(header)
 	}
-	e.value = parts.appendEnvelope(newHeader(envelopePrefix(req.prefix), e.loadedMs, t.id[0]))
+	e.value = parts.appendEnvelope(header)
 }
 
 // warn logs what the cache cannot follow about a loader. The caller holds mu.
