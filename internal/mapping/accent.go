@@ -3,10 +3,6 @@ package mapping
 import (
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
-
-	"golang.org/x/text/unicode/norm"
 )
 
 // The usual collations ignore accents as well as case, so a reader who asks for cafe caches the row Café. A change of that row
@@ -37,7 +33,7 @@ func (m *Mapping) lowerTuple(tuple []string) (lower []string) {
 		if lower == nil {
 			lower = slices.Clone(tuple)
 		}
-		lower[i] = strings.ToLower(tuple[i])
+		lower[i] = lowerCase(tuple[i])
 	}
 
 	if lower == nil || m.checkKeys(lower) != nil {
@@ -88,7 +84,7 @@ func (m *Mapping) IsOtherSpelling(key string, row []string) bool {
 	})
 }
 
-func plainSpelling(text string) string { return withoutAccents(strings.ToLower(text)) }
+func plainSpelling(text string) string { return withoutAccents(lowerCase(text)) }
 
 // DeliveredKeysMax returns how many keys a delivery can have for one row. It includes another spelling of the row's shard.
 func (m *Mapping) DeliveredKeysMax() int {
@@ -110,12 +106,3 @@ func (m *Mapping) DeliveredKeysMax() int {
 
 // ignoresCase is also true for an ENUM, and for the collation of one language, whose keys keep their spelling.
 func (c keyColumn) ignoresCase() bool { return c.ignoredCase || strings.HasSuffix(c.Collation, "_ci") }
-
-// withoutAccents must agree with the function of the same name in the SDK's package keytemplate.
-func withoutAccents(text string) string {
-	if utf8.RuneCountInString(text) == len(text) {
-		return text
-	}
-	letters := slices.DeleteFunc([]rune(norm.NFD.String(text)), func(r rune) bool { return unicode.Is(unicode.Mn, r) })
-	return norm.NFC.String(string(letters))
-}

@@ -257,12 +257,12 @@ func foldable(r rune) bool {
 // too, such as the Kelvin sign, because collations disagree on whether those are equal.
 func foldLower(s string) (text, reason string) {
 	for _, r := range s {
-		lower := unicode.ToLower(r)
+		lower := lowerLetter(r)
 		if lower != r && (!foldable(r) || unicode.ToUpper(lower) != r) {
 			return "", fmt.Sprintf("holds %q, whose lower case is not certain", r)
 		}
 	}
-	return strings.Map(unicode.ToLower, s), ""
+	return lowerCase(s), ""
 }
 
 func (c Column) canonicalHex(s string) (text, reason string) {

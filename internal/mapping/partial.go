@@ -104,7 +104,7 @@ func (m *Mapping) LookupKey(columns []int, tuple []string) string {
 	parts := make([]string, len(columns))
 	for i, at := range columns {
 		if parts[i] = tuple[at]; m.keyColumns[at].anyCase {
-			parts[i] = strings.ToLower(parts[i])
+			parts[i] = lowerCase(parts[i])
 		}
 	}
 	return EncodeKey(parts)

@@ -292,7 +292,7 @@ func (t template) escaped(i int) bool { return t.escapes && i+1 < len(t.parts) &
 func (t template) part(i int, tuple []string) string {
 	text := t.spellings[i].write(tuple[t.parts[i]])
 	if t.lower != nil && t.lower[i] {
-		text = strings.ToLower(text)
+		text = lowerCase(text)
 	}
 	if t.escaped(i) {
 		return escape(text, t.literals[i+1])

@@ -6,10 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
-
-	"golang.org/x/text/unicode/norm"
 )
 
 // aliasesMax limits the combinations of spellings for a key with several texts.
@@ -48,7 +44,7 @@ func (p part) spellingsOf(text string) []string {
 	if !p.isFreeText() {
 		return []string{text}
 	}
-	lower := strings.ToLower(text)
+	lower := lowerCase(text)
 	all := slices.Compact([]string{text, lower, withoutAccents(lower)})
 	mayBeInteger := p.spelling == "" && (p.inValue == nil || p.inValue.class == classInteger)
 	if !mayBeInteger {
@@ -58,15 +54,6 @@ func (p part) spellingsOf(text string) []string {
 		all = append(all, integer)
 	}
 	return all
-}
-
-// withoutAccents must agree with the function of the same name in the leader's package mapping.
-func withoutAccents(text string) string {
-	if utf8.RuneCountInString(text) == len(text) {
-		return text
-	}
-	letters := slices.DeleteFunc([]rune(norm.NFD.String(text)), func(r rune) bool { return unicode.Is(unicode.Mn, r) })
-	return norm.NFC.String(string(letters))
 }
 
 var leadingNumber = regexp.MustCompile(`^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]+)?`)
