@@ -1,6 +1,6 @@
 # The image of the node and the command line: docker build -t quiesce .
 # tools/image makes the same one without an engine. It reads ENV, USER, EXPOSE and CMD from here.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 RUN CGO_ENABLED=0 GOWORK=off go build -trimpath -buildvcs=false -tags=nomsgpack -ldflags='-s -w' -o bin/ ./cmd/quiesce ./cmd/quiesce-node && \

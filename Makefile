@@ -116,7 +116,7 @@ abuse: ## attack clusters without a token, with one for other names, from web pa
 languages: ## let the examples for Python, Node and Java, and a client that closes at the end of file, compete for a lock while agents and nodes fail, in about three minutes; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec scripts/with.sh python scripts/with.sh node scripts/with.sh java $(LONG) clients/languages
 
-typescript: ## generate a TypeScript client from /openapi.json and use it; needs Node.js 20 or later and the npm registry
+typescript: ## generate a TypeScript client from /openapi.json and use it; needs Node.js 26 or later and the npm registry
 	$(LONG_TIER) $(GO) test -count=1 -run TypeScript -v ./cluster_test/clients/openapi
 
 page: ## use the web page in Chromium, and save screenshots in .data/page, in about two minutes; the last line is JSON

@@ -50,30 +50,17 @@ knows_old_ones() {
 }
 
 vulnerabilities() {
+	local module
 	GOWORK=off GOBIN=$work/bin go install "$GOVULNCHECK" || { missing="cannot install $GOVULNCHECK"; return; }
 	knows_old_ones || { missing="cannot use the database $DATABASE. Set VULNDB=file:///FOLDER to a copy"; return; }
 	"$work/bin/govulncheck" -db "$DATABASE" ./cmd/... ./client/... ||
 		complain "vulnerabilities: see above. Those of the standard library need a newer Go than $(go env GOVERSION)"
-	at_minimum_versions ||
-		complain "vulnerabilities in the SDK at its minimum versions: see above, and raise them in client/go.mod"
-	with_newest_grpc || { missing="cannot fetch the newest gRPC"; return; }
-	GOWORK=off "$work/bin/govulncheck" -C "$work/client/grpcquiesce" -db "$DATABASE" ./... || complain "vulnerabilities in client/grpcquiesce: see above"
-}
 
-# The workspace raises the SDK's dependencies to the server's versions, but an application may get those of client/go.mod. The Gin
-# adapter is left out: its users have chosen a Gin themselves, and a safe golang.org/x/net would raise the SDK's version of Go.
-at_minimum_versions() {
-	local packages
-	mapfile -t packages < <(GOWORK=off go -C client list ./... | grep -v '/ginquiesce$')
-	GOWORK=off "$work/bin/govulncheck" -C client -db "$DATABASE" "${packages[@]}"
-}
-
-# The gRPC adapter asks for the oldest gRPC that works, and each application chooses its own. So a copy of the adapter is checked
-# with the newest versions, which shows whether an application can be free of findings.
-with_newest_grpc() {
-	cp -R client "$work/client"
-	GOWORK=off go -C "$work/client/grpcquiesce" get google.golang.org/grpc@latest golang.org/x/net@latest golang.org/x/text@latest &&
-		GOWORK=off go -C "$work/client/grpcquiesce" mod tidy
+	# The workspace raises the SDK's dependencies to the server's versions, but an application may get those of its go.mod.
+	for module in client client/grpcquiesce; do
+		GOWORK=off "$work/bin/govulncheck" -C "$module" -db "$DATABASE" ./... ||
+			complain "vulnerabilities in $module at its minimum versions: see above, and raise them in $module/go.mod"
+	done
 }
 
 work=$(mktemp -d)

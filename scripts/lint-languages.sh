@@ -45,7 +45,7 @@ check_node() {
 		fi
 	done
 	"$tools/node_modules/.bin/eslint" --max-warnings 0 --config "$tools/eslint.config.mjs" "$@" || code=$EXIT_FAILED
-	"$tools/node_modules/.bin/tsc" --noEmit --strict --allowJs --checkJs --skipLibCheck --target es2023 --module nodenext \
+	"$tools/node_modules/.bin/tsc" --noEmit --strict --allowJs --checkJs --skipLibCheck --target es2025 --module nodenext \
 		--moduleDetection force --typeRoots "$tools/node_modules/@types" --types node "${files[@]}" || code=$EXIT_FAILED
 	return "$code"
 }

@@ -245,7 +245,7 @@ find_go() {
 			return
 		fi
 	done
-	die $EXIT_UNAVAILABLE "Go is not installed; install Go 1.26 or newer (https://go.dev/dl) and run this again."
+	die $EXIT_UNAVAILABLE "Go is not installed; install Go 1.27 or newer (https://go.dev/dl) and run this again."
 }
 
 # compile_with_progress [FLAG...] PACKAGE... fills the build cache, and prints a line every ten seconds for as long as that takes.

@@ -19,7 +19,7 @@ release) origin=conda wanted=(goreleaser skopeo bsdtar) packages=(goreleaser=2 s
 monitoring) origin=debian wanted=(prometheus promtool prometheus-alertmanager) packages=(prometheus prometheus-alertmanager) ;;
 browser) origin=debian wanted=(chromium) packages=(chromium fonts-inter fonts-dejavu-core) ;;
 python) origin=conda wanted=(python3 ruff mypy) packages=(python=3.11 ruff=0.16 mypy=2) ;;
-node) origin=conda wanted=(node npm) packages=(nodejs=22) ;;
+node) origin=conda wanted=(node npm) packages=(nodejs=26) ;;
 java) origin=conda wanted=(java javac) packages=(openjdk=17) ;;
 php) origin=debian wanted=(phpcs) packages=(php-cli php-codesniffer) ;;
 ruby) origin=debian wanted=(rubocop) packages=(ruby rubocop) ;;

@@ -1,13 +1,13 @@
 module github.com/quiescehq/quiesce/tools
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/quiescehq/quiesce/tools/conditions
 	honnef.co/go/tools/cmd/staticcheck
 )
 
-require golang.org/x/crypto/x509roots/fallback v0.0.0-20261030153154-30a33513ff6d
+require golang.org/x/crypto/x509roots/fallback v0.0.0-20261222204925-9fdfd382df7f
 
 require (
 	github.com/BurntSushi/toml v1.4.1-0.20240526193622-a339e1f7089c // indirect

@@ -22,9 +22,12 @@ jobs:
           fetch-depth: 0 # the tests of compatibility read earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x # go.mod names the oldest release that works, which has known vulnerabilities
+          go-version: 1.27.x # go.mod names the oldest release that works, which has known vulnerabilities
           check-latest: true
           cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       # The scripts fetch linters from conda-forge with the runner's conda.
       - run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
       - run: .ci/run

@@ -26,12 +26,12 @@ jobs:
           fetch-depth: 0 # the tests of compatibility build earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x # the audit needs the latest patch release
+          go-version: 1.27.x # the audit needs the latest patch release
           check-latest: true
           cache-dependency-path: "**/go.sum"
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       # The scripts fetch servers and tools from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -37,6 +37,5 @@
 //
 // # Limits
 //
-// grpc-go v1.56.3 or newer: in older ones a graceful stop may never end. Servers that a framework makes use
-// [Interceptors] and [Health]; the framework stops them.
+// Servers that a framework makes use [Interceptors] and [Health]; the framework stops them.
 package grpcquiesce

@@ -1,6 +1,6 @@
 # A service that uses the SDK. Docker sends SIGTERM, and SIGKILL 10 s later. For more time:
 #   docker run --stop-timeout 40 --env QUIESCE_GRACE=38s ...
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 RUN CGO_ENABLED=0 go build -o /shop .

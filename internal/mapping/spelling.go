@@ -39,11 +39,11 @@ type spelling struct {
 
 // splitSpelling divides what stands between two braces. The name of a column may contain a colon itself.
 func splitSpelling(inner string, columns []string) (column, spelled string) {
-	at := strings.LastIndexByte(inner, ':')
-	if at < 0 || slices.Contains(columns, inner) {
+	if slices.Contains(columns, inner) {
 		return inner, ""
 	}
-	return inner[:at], inner[at+1:]
+	column, spelled, _ = strings.CutLast(inner, ":")
+	return column, spelled
 }
 
 func (s spelling) isUUID() bool {

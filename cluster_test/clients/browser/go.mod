@@ -1,6 +1,6 @@
 module github.com/quiescehq/quiesce/cluster_test/clients/browser
 
-go 1.26.0
+go 1.27.0
 
 replace (
 	github.com/quiescehq/quiesce => ../../..
@@ -8,8 +8,8 @@ replace (
 )
 
 require (
-	github.com/chromedp/cdproto v0.161.4
-	github.com/chromedp/chromedp v0.24.8
+	github.com/chromedp/cdproto v0.162.8
+	github.com/chromedp/chromedp v0.25.0
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/quiescehq/quiesce v0.0.0
 	github.com/quiescehq/quiesce/client v0.0.0

@@ -37,13 +37,13 @@ func TestTypeScriptClient_ByOpenapiTypescript(t *testing.T) {
 	t.Parallel()
 	tier.Long(t)
 	if _, err := exec.LookPath("npm"); err != nil {
-		t.Fatalf("install Node.js 20 or later, which brings npm: %v", err)
+		t.Fatalf("install Node.js 26 or later, which brings npm: %v", err)
 	}
 	p := newProgram(t, "testdata/typescript")
 	p.run("npm", "ci", "--no-audit", "--no-fund")
 	p.run("npx", "openapi-typescript", "openapi.json", "-o", "quiesce.d.ts")
-	p.run("npx", "tsc")
-	p.prints(transcript, "node", "worker.js", p.url)
+	p.run("npx", "tsc", "--noEmit")
+	p.prints(transcript, "node", "worker.ts", p.url)
 }
 
 // program is a copy of a folder, with the API document of a running cluster.

@@ -80,7 +80,7 @@ func TestRelease_IsAddedToApplicationsAndInstalledByItsVersion(t *testing.T) {
 func (r release) addsTheSDK(t *testing.T) {
 	app := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod": "module shop\n\ngo 1.25.0\n\nrequire (\n\tgithub.com/go-sql-driver/mysql v1.8.0\n\tgithub.com/redis/go-redis/v9 v9.7.3\n\t" + sdkModule + " " + version + "\n)\n",
+		"go.mod": "module shop\n\ngo 1.27.0\n\nrequire (\n\tgithub.com/go-sql-driver/mysql v1.8.0\n\tgithub.com/redis/go-redis/v9 v9.24.1\n\t" + sdkModule + " " + version + "\n)\n",
 		"main.go": `package main
 
 import (
@@ -104,7 +104,7 @@ func main() {}
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"mysql v1.8.0\n", "go-redis/v9 v9.7.3\n", "go 1.25.0\n"} {
+	for _, want := range []string{"mysql v1.8.0\n", "go-redis/v9 v9.24.1\n", "go 1.27.0\n"} {
 		if !strings.Contains(string(modules), want) {
 			t.Errorf("%q is not in its go.mod any more:\n%s", want, modules)
 		}

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 
 	"github.com/quiescehq/quiesce/client"
 )
@@ -20,7 +20,7 @@ func main() {
 	e := echo.New()
 	e.Use(echo.WrapMiddleware(app.Handler)) // before other middleware, whose work it counts, too
 	e.GET("/readyz", echo.WrapHandler(app.Readiness()))
-	e.POST("/orders", func(c echo.Context) error {
+	e.POST("/orders", func(c *echo.Context) error {
 		var order struct{ Item string }
 		if err := c.Bind(&order); err != nil {
 			return err

@@ -327,8 +327,8 @@ func (h Head) endVia(ctx context.Context, via *mysql.Snapshot) (end Offset, err 
 func (s *Server) accountName(ctx context.Context) string {
 	name := accountName
 	_ = s.account.Each(ctx, "SELECT CURRENT_USER() AS name", nil, func(cell map[string]string) { // otherwise the usual name is the best advice
-		if at := strings.LastIndexByte(cell["name"], '@'); at >= 0 {
-			name = mysql.Quote(cell["name"][:at]) + "@" + mysql.Quote(cell["name"][at+1:])
+		if user, host, found := strings.CutLast(cell["name"], "@"); found {
+			name = mysql.Quote(user) + "@" + mysql.Quote(host)
 		}
 	})
 	return name
