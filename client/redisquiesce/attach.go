@@ -151,7 +151,7 @@ func (h *hook) end(ctx context.Context) error {
 	if n := h.drain(ctx); n > 0 {
 		left = fmt.Errorf("redis: %w: %d", ErrInUse, n)
 	}
-	if h.subscribed() {
+	if h.rdb.PoolStats().PubSubStats.Active > 0 {
 		h.app.Logger().Warn("the Redis client stays open, because it still has a subscription; stop job queues and subscribers with App.Go or App.On")
 		return left
 	}
@@ -160,17 +160,6 @@ func (h *hook) end(ctx context.Context) error {
 		err = nil
 	}
 	return errors.Join(left, err)
-}
-
-// subscribed reports whether the client has a connection for subscriptions. Newer versions of go-redis count those
-// separately. In older ones they are in use although no command runs.
-func (h *hook) subscribed() bool {
-	stats := h.rdb.PoolStats()
-	if own := reflect.ValueOf(*stats).FieldByName("PubSubStats"); own.IsValid() {
-		active := own.FieldByName("Active")
-		return active.IsValid() && !active.IsZero()
-	}
-	return int64(stats.TotalConns)-int64(stats.IdleConns) > h.inFlight.Load()
 }
 
 func (h *hook) drain(ctx context.Context) int64 {

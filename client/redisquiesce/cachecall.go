@@ -126,8 +126,8 @@ func (p place) get(ctx context.Context, from redis.Cmdable) *redis.StringCmd {
 	return from.Get(ctx, p.key)
 }
 
-// unsent is the value of a command in a pipeline until Redis responds. go-redis 9.7.3 discards the error with which the hook of a
-// cluster's node refuses a pipeline, so the commands would look like hits of empty values.
+// unsent is the value of a command in a pipeline until Redis responds. If a hook drops a pipeline without an error, its
+// commands would otherwise look like hits of empty values.
 var unsent = rand.Text()
 
 func readValue(command *redis.StringCmd) answer {
@@ -135,7 +135,7 @@ func readValue(command *redis.StringCmd) answer {
 	switch {
 	case string(value) == unsent:
 		return answer{err: cmp.Or(err, errors.New("the command was not sent; a hook of the client may have refused it"))}
-	case err == nil, len(value) > 0 && !isSilence(err): // go-redis 9.14.0 gives the error of a pipeline's first command to all others
+	case err == nil:
 		return answer{word: wordHit, value: value}
 	case errors.Is(err, redis.Nil):
 		return answer{}
@@ -175,9 +175,8 @@ func (c *Cache) exchangeOf(calls []scriptCall) exchange {
 	return x
 }
 
-// pipelined sends commands in one pipeline. Afterwards each command has its own error. If Redis refuses the set-up of
-// the connection, such as its login, go-redis returns an error only for the whole pipeline, and each command would look
-// like an empty answer.
+// pipelined sends commands in one pipeline. Afterwards each command has its own error. If a hook refuses the pipeline,
+// go-redis returns an error only for the whole, and each command would look like an empty answer.
 func (c *Cache) pipelined(ctx context.Context, queue func(redis.Pipeliner) error) {
 	commands, err := c.client.Pipelined(ctx, queue)
 	if err == nil || slices.ContainsFunc(commands, func(command redis.Cmder) bool { return command.Err() != nil }) {

@@ -24,7 +24,7 @@ func (b openBreaker) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proces
 	return func(context.Context, []redis.Cmder) error { return b.ofPipeline }
 }
 
-// go-redis 9.7.3 discards the error of a node's hook. With later versions, it takes a hook that returns none.
+// The hook of a cluster's node may drop a pipeline with an error or without one.
 func TestFetchMany_TakesNoUnsentCommandForAHit(t *testing.T) {
 	t.Parallel()
 	for _, breaker := range []openBreaker{{errOpen}, {nil}} {

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"reflect"
-	"slices"
 	"strings"
 	"time"
 
@@ -123,16 +121,12 @@ func (o *cacheOptions) check(client redis.UniversalClient) error {
 // invalidated on its master.
 var errReplicas = errors.New("a cache needs a client that reads from masters")
 
-// mayCacheLocally reports whether a client may answer a GET from its own memory, as newer versions of go-redis can. They never do
-// that for a pipeline.
+// mayCacheLocally reports whether a client may answer a GET from its own memory. go-redis never does that for a pipeline.
 func mayCacheLocally(client redis.UniversalClient) bool {
 	single, known := client.(*redis.Client)
 	if !known || single == nil {
 		return true
 	}
-	options := reflect.ValueOf(single.Options()).Elem()
-	return slices.ContainsFunc([]string{"ClientSideCache", "ClientSideCacheConfig"}, func(name string) bool {
-		setting := options.FieldByName(name)
-		return setting.IsValid() && !setting.IsZero()
-	})
+	options := single.Options()
+	return options.ClientSideCache != nil || options.ClientSideCacheConfig != nil
 }
