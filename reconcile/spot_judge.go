@@ -51,7 +51,7 @@ func (c *mappingSpotChecks) suspect(ctx context.Context, keys [][]string, orphan
 			ref := c.queue.Comparer.Ref(key)
 			_, dead := state.DeadLetter(ref)
 			if !dead && !compare.HasEvent(state, ref) {
-				unexplained = append(unexplained, &spotSuspect{Suspect: compare.Suspect{Tuple: key, Ref: ref, MayBeDeleted: true, Done: c.conclude}})
+				unexplained = append(unexplained, &spotSuspect{Tuple: key, Ref: ref, MayBeDeleted: true, Done: c.conclude})
 			}
 		}
 	})

@@ -72,7 +72,7 @@ func (w *waiter) update(q *queueState, leaseID string, sentAt time.Time) (result
 	}
 	for _, p := range slices.Backward(w.polls) {
 		if q.value != "" && covers(q.served, p.ticket) {
-			return result{entry: entry{found: q.value[0] == rowPresent, value: []byte(q.value[1:])}, readAt: p.sentAt}, true
+			return result{found: q.value[0] == rowPresent, value: []byte(q.value[1:]), readAt: p.sentAt}, true
 		}
 	}
 

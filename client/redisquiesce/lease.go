@@ -341,7 +341,7 @@ func (j *job) loadDirectly(ctx context.Context) {
 		case <-ctx.Done():
 		}
 		if j.outage = context.Cause(ctx); j.outage != nil {
-			tasks[0].finish(result{entry: entry{outage: true}, err: j.outage, ofBatch: j.inline, readAt: time.Now()})
+			tasks[0].finish(result{outage: true, err: j.outage, ofBatch: j.inline, readAt: time.Now()})
 			return
 		}
 		ctx = context.WithValue(ctx, slotKey{c}, true)

@@ -50,8 +50,8 @@ func (p *filePlan) planSchedule(c *change, declared *api.PutSchedule) {
 
 // isUsualSchedule reports whether a new cache gets this schedule by itself.
 func isUsualSchedule(s api.PutSchedule, spec mapping.Spec) bool {
-	usual := api.PutSchedule{Cron: cacheplan.ScheduleCron, JitterMs: millis(cacheplan.ScheduleJitter), ReconciliationOptions: api.ReconciliationOptions{
+	usual := api.PutSchedule{Cron: cacheplan.ScheduleCron, JitterMs: millis(cacheplan.ScheduleJitter),
 		Mode: api.ReconciliationRewrite, Rate: cacheplan.ScheduleRate, Orphans: spec.OwnsPrefix, ConfirmDelayMs: api.ReconciliationConfirmDefaultMs,
-		Cap: new(uint64(api.ReconciliationCapDefault)), CapPercent: new(uint64(api.ReconciliationCapPercentDefault))}}
+		Cap: new(uint64(api.ReconciliationCapDefault)), CapPercent: new(uint64(api.ReconciliationCapPercentDefault))}
 	return appfile.ScheduleText(s) == appfile.ScheduleText(usual)
 }

@@ -35,8 +35,7 @@ func invalid(format string, args ...any) error {
 
 // errorLine returns the line that reports an error to the program.
 func errorLine(err error) string {
-	var own *refusal
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*refusal](err); ok {
 		return "error " + own.code + " " + own.text
 	}
 	if refused := clusterRefusal(err); refused != nil {

@@ -43,7 +43,7 @@ var actions = map[string]action{
 
 	"restart": {"Restart all instances", "A rollout stops every instance of %s, as many at a time as its budget allows, and waits for each replacement. Your platform has to start them again.", true, "The rollout has started.", "service",
 		func(f form) (string, string, any) {
-			return http.MethodPost, "/v1/rollouts", api.NewRollout{RolloutRules: api.RolloutRules{Intent: api.RolloutRestart, Services: []string{f.on}, Reason: f.reason}, Start: true}
+			return http.MethodPost, "/v1/rollouts", api.NewRollout{Intent: api.RolloutRestart, Services: []string{f.on}, Reason: f.reason, Start: true}
 		}},
 	"freeze":   {"Freeze", "No instance of %s gets permission to stop until you unfreeze it. Its rollouts wait.", true, "The service is frozen.", "service", freeze(true)},
 	"unfreeze": {"Unfreeze", "Instances of %s that wait for permission to stop get it, as far as the budget allows.", true, "The service is no longer frozen.", "service", freeze(false)},
@@ -71,7 +71,7 @@ var actions = map[string]action{
 		}},
 	"pause-cache": {"Pause deliveries", "Changes of %s stop reaching Redis until you resume them. Applications read old values meanwhile.", true, "Deliveries are paused.", "cache",
 		func(f form) (string, string, any) {
-			return http.MethodPost, "/v1/outbox/pause", api.PauseOutbox{OutboxScope: api.OutboxScope{Mapping: f.on}, Reason: f.reason}
+			return http.MethodPost, "/v1/outbox/pause", api.PauseOutbox{Mapping: f.on, Reason: f.reason}
 		}},
 	"resume-cache": {"Resume deliveries", "", false, "The pause of this cache has ended.", "cache",
 		func(f form) (string, string, any) {

@@ -58,7 +58,7 @@ func NeedsAttention(ctx context.Context, call Call) (Attention, error) {
 	if slices.ContainsFunc(cluster.OutdatedTokens, func(t api.OutdatedToken) bool { return t.Unknown }) {
 		alarms--
 	}
-	return Attention{Why: api.Why{Text: summary, Children: all}, FailsCheck: alarms > 0}, nil
+	return Attention{Text: summary, Children: all, FailsCheck: alarms > 0}, nil
 }
 
 // concerns has what needs attention besides the nodes, the worst first.

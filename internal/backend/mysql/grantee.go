@@ -86,7 +86,7 @@ func (s grantSettings) spelled(name string) string {
 
 // NewGrantee returns an account that has no grant yet.
 func NewGrantee(user, host string, partialRevokes bool) Grantee {
-	return Grantee{Host: host, name: quotedText(user) + "@" + quotedText(host), grantSettings: grantSettings{partialRevokes: partialRevokes}}
+	return Grantee{Host: host, name: quotedText(user) + "@" + quotedText(host), partialRevokes: partialRevokes}
 }
 
 // Names returns some accounts as a GRANT lists them.

@@ -37,7 +37,7 @@ var notLookedAt = behind(api.CacheCatchingUp, "the wait was over before the lead
 
 // newQuickBarrier returns a barrier that asks nothing of any server. The readers must be hurried after its moment.
 func (t *Task) newQuickBarrier(m fsm.Mapping, moment time.Time) *quickBarrier {
-	b := &quickBarrier{barrier: barrier{probe: quickProbe{t}, moment: moment, waitsOn: notLookedAt}, revision: m.Revision}
+	b := &quickBarrier{probe: quickProbe{t}, moment: moment, waitsOn: notLookedAt, revision: m.Revision}
 	for _, source := range m.AllSources() {
 		b.marks = append(b.marks, mark{source: source, at: moment})
 	}

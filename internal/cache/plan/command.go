@@ -133,8 +133,8 @@ func schedule(s *fsm.State, plan api.CachePlan, ownsPrefix bool) *fsm.PutSchedul
 	now := uint64(time.Now().UnixMilli())
 	if plan.Schedules {
 		return &fsm.PutSchedule{Mapping: plan.Name, Cron: ScheduleCron, JitterMs: uint64(ScheduleJitter.Milliseconds()), WallMs: now,
-			ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite, RateMax: ScheduleRate, Orphans: ownsPrefix,
-				Cap: api.ReconciliationCapDefault, CapPercent: api.ReconciliationCapPercentDefault, ConfirmMs: api.ReconciliationConfirmDefaultMs}}
+			Mode: fsm.ReconciliationRewrite, RateMax: ScheduleRate, Orphans: ownsPrefix,
+			Cap: api.ReconciliationCapDefault, CapPercent: api.ReconciliationCapPercentDefault, ConfirmMs: api.ReconciliationConfirmDefaultMs}
 	}
 	old, _ := s.Mapping(plan.Name)
 	x, scheduled := s.Schedule(plan.Name)

@@ -48,7 +48,7 @@ func ByShape(shards []fsm.Shard) (groups [][]fsm.Shard) {
 //
 // While a migration moves through the shards, the mapping takes the widest columns with which all fitting shards can be read.
 func (s Servers) Judge(ctx context.Context, spec mapping.Spec, was []mapping.Column, shards []fsm.Shard, before []fsm.Misfit, shapes *Shapes) Fit {
-	fit := Fit{Followed: mapping.Followed{Columns: was}}
+	fit := Fit{Columns: was}
 	var fitting [][]mapping.Column
 	groups := ByShape(shards)
 	for _, alike := range groups {

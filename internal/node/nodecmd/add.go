@@ -34,7 +34,7 @@ type addRun struct {
 }
 
 func addServer(args []string, getenv func(string) string, stdin io.Reader, stdout, stderr io.Writer) int {
-	r := &addRun{initRun: initRun{getenv: getenv, in: stdin, out: stdout}}
+	r := &addRun{getenv: getenv, in: stdin, out: stdout}
 	r.service = true // so that only the servers are tried
 	r.next = r.sayReload
 
