@@ -175,6 +175,7 @@ func TestErrors_BodiesSayWhatIsWrong(t *testing.T) {
 		{"no locks", post, "/v1/locks/acquire", `{"session":"s","locks":[]}`, 422, api.CodeInvalid, "body.locks"},
 		{"too many locks", post, "/v1/locks/acquire", `{"session":"s","locks":[` + strings.Repeat(`{"name":"a"},`, api.LocksMax) + `{"name":"b"}]}`, 422, api.CodeInvalid, "body.locks"},
 		{"unknown mode", post, "/v1/locks/acquire", `{"session":"s","locks":[{"name":"a","mode":"both"}]}`, 422, api.CodeInvalid, "body.locks[0].mode"},
+		{"integer with a point", post, "/v1/locks/acquire", `{"session":"s","locks":[{"name":"a"},{"name":"b","limit":2.0}]}`, 422, api.CodeInvalid, "body.locks[1].limit"},
 		{"permits of a shared lock", post, "/v1/locks/acquire", `{"session":"s","locks":[{"name":"a","mode":"shared","permits":1}]}`, 422, api.CodeInvalid, "body.locks[0]"},
 		{"permits without a limit", post, "/v1/locks/acquire", `{"session":"s","locks":[{"name":"a","mode":"permits","permits":1}]}`, 422, api.CodeInvalid, "body.locks[0].limit"},
 		{"more permits than there are", post, "/v1/locks/acquire", `{"session":"s","locks":[{"name":"a","mode":"permits","permits":3,"limit":2}]}`, 422, api.CodeInvalid, "body.locks[0].permits"},

@@ -196,13 +196,17 @@ func (s *Server) decode(schema *huma.Schema, body []byte, into any) *refusal {
 	return nil
 }
 
+// listIndex matches an index as encoding/json writes it in a path. All other faults have it in brackets.
+var listIndex = regexp.MustCompile(`\.([0-9]+)\b`)
+
 // unfit returns the refusal of a value that the schema allows but the Go type does not, such as 6e4 for an integer.
 func unfit(err error) *refusal {
 	var of *json.UnmarshalTypeError
 	if !errors.As(err, &of) {
 		return invalid("body", err.Error())
 	}
-	return invalid(strings.TrimSuffix("body."+of.Field, "."), "must be an integer in digits, not "+strings.TrimPrefix(of.Value, "number "))
+	field := listIndex.ReplaceAllString(strings.TrimSuffix("body."+of.Field, "."), "[$1]")
+	return invalid(field, "must be an integer in digits, not "+strings.TrimPrefix(of.Value, "number "))
 }
 
 func malformed(reason string) *refusal {
