@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -142,9 +141,6 @@ func (c *certificate) get() (*tls.Certificate, error) {
 	var pair tls.Certificate
 	if err == nil {
 		pair, err = c.Load()
-	}
-	if err == nil && pair.Leaf == nil { // GODEBUG can turn its parsing off
-		pair.Leaf, err = x509.ParseCertificate(pair.Certificate[0])
 	}
 	switch {
 	case err == nil:
