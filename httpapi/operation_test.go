@@ -192,6 +192,9 @@ func TestBodies_AreReadInOneWay(t *testing.T) {
 		{"/v1/sessions", `{"TTL_MS":5000}`, "body"},
 		{"/v1/sessions", `{"ttl_ms":5000,"Name":"x"}`, "body.Name"},
 		{"/v1/sessions", `{"ttl_ms":6e4}`, "body.ttl_ms"},
+		{"/v1/instances/1/keepalive", `{"incarnation":1,"counters":{"404":1.0}}`, "body.counters.404"},
+		{"/v1/instances/1/keepalive", `{"incarnation":1,"counters":{"http.200":1.0}}`, "body.counters"},
+		{"/v1/instances/1/keepalive", `{"incarnation":1,"counters":{"GET /orders":1.0}}`, "body.counters"},
 	} {
 		p := e.do(post, c.path, c.body).problem(t)
 		if p.Status != 422 || len(p.Faults) == 0 || p.Faults[0].Field != c.field || strings.Contains(p.Detail, "Go ") {

@@ -191,22 +191,36 @@ func (s *Server) decode(schema *huma.Schema, body []byte, into any) *refusal {
 		return faulty(found.Errors)
 	}
 	if err := json.Unmarshal(body, into); err != nil {
-		return unfit(err)
+		return unfit(err, loose)
 	}
 	return nil
 }
 
-// listIndex matches an index as encoding/json writes it in a path. All other faults have it in brackets.
-var listIndex = regexp.MustCompile(`\.([0-9]+)\b`)
-
 // unfit returns the refusal of a value that the schema allows but the Go type does not, such as 6e4 for an integer.
-func unfit(err error) *refusal {
+func unfit(err error, body any) *refusal {
 	var of *json.UnmarshalTypeError
 	if !errors.As(err, &of) {
 		return invalid("body", err.Error())
 	}
-	field := listIndex.ReplaceAllString(strings.TrimSuffix("body."+of.Field, "."), "[$1]")
-	return invalid(field, "must be an integer in digits, not "+strings.TrimPrefix(of.Value, "number "))
+	return invalid(fieldAt(body, of.Field), "must be an integer in digits, not "+strings.TrimPrefix(of.Value, "number "))
+}
+
+// fieldAt writes a path of encoding/json as the field of a fault. Only the body shows whether a number in it is an index or a name.
+// A name with a dot or a slash is not found there, so the field is then the object that has it.
+func fieldAt(body any, path string) string {
+	field := "body"
+	for step := range strings.SplitSeq(path, ".") {
+		object, _ := body.(map[string]any)
+		list, _ := body.([]any)
+		if member, found := object[step]; found {
+			field, body = field+"."+step, member
+		} else if i, err := strconv.ParseUint(step, 10, 31); err == nil && int(i) < len(list) {
+			field, body = field+"["+step+"]", list[i]
+		} else {
+			break
+		}
+	}
+	return field
 }
 
 func malformed(reason string) *refusal {
