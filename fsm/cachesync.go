@@ -171,7 +171,7 @@ type PutMapping struct {
 
 	Sources    []string    `cbor:"11,keyasint,omitempty" json:",omitempty"` // see Mapping
 	Succession *Succession `cbor:"13,keyasint,omitempty" json:",omitempty"`
-	MinLevel   int         `cbor:"14,keyasint,omitempty" json:",omitempty"` // that a node needs to follow the specification
+	MinLevel   int         `cbor:"14,keyasint,omitempty" json:",omitempty"` // that a node needs to follow the specification; 0 if LevelMin is enough
 
 	// Old logs have these flags in place of MinLevel. Nothing sets or reads them.
 	Extended  bool `cbor:"8,keyasint,omitempty"`

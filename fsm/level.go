@@ -4,11 +4,11 @@ const (
 	// Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields of rows.
 	// A node stops at what it does not know, so the leader logs an op only when the cluster uses the level of that op, which takes
 	// an operator's decision (see internal/cluster/replica/level.go). What happens in the background must also work without it.
-	Level = 11
+	Level = 12
 
 	// LevelMin is the level of the last release. A leader raises an older cluster to it before it logs anything else, so only what
 	// is newer needs the methods below. Replaying a log needs no level, because apply looks only at the fields of a command.
-	LevelMin = 10
+	LevelMin = 11
 )
 
 // extended is a command that is newer than LevelMin, or has such fields. A field is left out of the encoding while it is zero,
@@ -51,51 +51,6 @@ func levelIf(isSet bool) int {
 	return 0
 }
 
-func (c NewRollout) level() int { return levelIf(c.RememberStops) }
+func (c PutCache) level() int { return c.Mapping.level() }
 
-func (c NewRollout) reduced() Command {
-	c.RememberStops = false
-	return c
-}
-
-func (c PutCache) level() int { return max(c.Mapping.level(), levelIf(c.HasOldKeys)) }
-
-func (c PutCache) reduced() Command {
-	c.Mapping.Succession = c.Mapping.Succession.reduced()
-	c.HasOldKeys = false
-	return c
-}
-
-func (c ObserveTable) level() int { return levelIf(c.OldKeysLastMs > 0 || c.OutboxID != nil) }
-
-func (c ObserveTable) reduced() Command {
-	c.OldKeysLastMs = 0
-	c.OutboxID = nil
-	return c
-}
-
-func (c PutMapping) level() int {
-	return levelIf(c.MinLevel > LevelMin || c.Succession.knowsFormerValues())
-}
-
-func (c PutMapping) reduced() Command {
-	c.Succession = c.Succession.reduced()
-	return c
-}
-
-func (by *Succession) knowsFormerValues() bool {
-	return by != nil && by.Residue != nil && (len(by.Residue.Lacks) > 0 || by.Residue.OtherExpiry)
-}
-
-func (by *Succession) reduced() *Succession {
-	if !by.knowsFormerValues() {
-		return by
-	}
-
-	known := *by
-	known.Residue = &Residue{Fields: by.Residue.Fields, Types: by.Residue.Types}
-	if known.Residue.IsZero() {
-		known.Residue = nil
-	}
-	return &known
-}
+func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin) }

@@ -42,7 +42,7 @@ func TestLevel_EachStoredFieldHasItsLevelAndItsReductions(t *testing.T) {
 		part.describe(&table)
 		part.checkReduction(t, LevelMin)
 	}
-	addMappingForms(t, stored, &table)
+	addMappingForms(t, stored)
 
 	checkMinLevel(t)
 	checkAgainstReleases(t, stored)
@@ -170,7 +170,8 @@ func checkMinLevel(t *testing.T) {
 }
 
 // addMappingForms adds the fields of the JSON in PutMapping.Spec and PutMapping.Columns, which no reduction changes.
-func addMappingForms(t *testing.T, stored map[string]fieldForm, table *strings.Builder) {
+// The last release knows all of them. For a new one, the leader must set PutMapping.MinLevel, and this function the same level.
+func addMappingForms(t *testing.T, stored map[string]fieldForm) {
 	for _, goType := range []reflect.Type{reflect.TypeFor[mapping.Spec](), reflect.TypeFor[mapping.Column]()} {
 		for _, f := range storedFieldsOf(t, goType.String(), goType) {
 			value := reflect.New(goType).Elem()
@@ -180,14 +181,7 @@ func addMappingForms(t *testing.T, stored map[string]fieldForm, table *strings.B
 				t.Fatalf("%s: %v", f.name, err)
 			}
 
-			level := 0
-			if spec, isSpec := value.Interface().(mapping.Spec); isSpec {
-				level = spec.MinLevel()
-			}
-			stored[f.name] = fieldForm{level: level, checksum: crc32.ChecksumIEEE(encoded)}
-			if level > 0 {
-				fmt.Fprintf(table, "%s: level %d, as JSON\n", f.name, level)
-			}
+			stored[f.name] = fieldForm{checksum: crc32.ChecksumIEEE(encoded)}
 		}
 	}
 }

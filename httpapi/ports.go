@@ -81,7 +81,6 @@ type Checked struct {
 
 	Sources    []string // see fsm.Mapping
 	Succession *fsm.Succession
-	MinLevel   int // see fsm.PutMapping
 }
 
 // InvalidError lists the faults of a specification or a primary key.

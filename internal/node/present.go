@@ -79,7 +79,7 @@ func (p *present) Check(ctx context.Context, name string, spec []byte) (httpapi.
 		return w.mappings.Check(ctx, name, spec)
 	})
 	return httpapi.Checked{Spec: checked.Spec, Source: checked.Source, Sources: checked.Sources, Target: checked.Target, Table: checked.Table,
-		Columns: checked.Columns, Succession: checked.Succession, MinLevel: checked.MinLevel}, err
+		Columns: checked.Columns, Succession: checked.Succession}, err
 }
 
 func (p *present) Inspect(ctx context.Context, name string, spec []byte) (api.MappingCheck, error) {

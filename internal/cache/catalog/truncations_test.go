@@ -225,7 +225,7 @@ func TestOutboxTable_CausesARepairIfEmptiedButNotAfterAnUpgradeOrARestart(t *tes
 	pair := services.Own(t)
 	c := newCheckedCache(t, pair.MySQLDSN)
 
-	c.state.Must(t, fsm.ObserveTable{Mapping: "m", OutboxID: new(string)}) // as the last release leaves the record
+	c.state.Must(t, fsm.ObserveTable{Mapping: "m", OutboxID: new(string)}) // as earlier releases leave the record
 	c.expectNeedOfNewLeader("an upgrade", "")
 
 	c.exec("INSERT INTO t VALUES (1)", "TRUNCATE quiesce_outbox")

@@ -334,9 +334,6 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 
 	was := parseOrigin(known)
 	was.outbox = record.OutboxID
-	if c.log.Level() < fsm.Level { // the record cannot keep it yet
-		found.outbox = ""
-	}
 
 	// A reading can lack a table that is being truncated, and the next one must still be compared with the former id.
 	if was.server == found.server && was.table != wrong {

@@ -212,15 +212,12 @@ func (d *checking) keepsRespelledTemplate() bool {
 	return health.IsRespelled(d.record) && (!knowsTemplate || slices.Contains(d.spec.Templates(), change.Template))
 }
 
-// noteKeys lists the forms of the keys, and warns if the cache needs nodes that have finished their upgrade.
+// noteKeys lists the forms of the keys.
 func (d *checking) noteKeys() {
 	if rule, err := Keys(d.spec, d.table); err == nil {
 		for _, space := range rule.KeySpaces() {
 			d.plan.KeyForms = append(d.plan.KeyForms, api.KeyForm(space))
 		}
-	}
-	if d.Log.LevelInUse() < d.spec.MinLevel() {
-		d.note("warning", "this finishes the upgrade of the nodes, after which they cannot go back to the earlier version")
 	}
 }
 

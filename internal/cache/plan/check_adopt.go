@@ -113,7 +113,7 @@ func (d *checking) adoptType(found []adopt.Template) {
 // adoptValues has those templates compared whose values have the columns of the first one that can be read.
 func (d *checking) adoptValues(found []adopt.Template) {
 	s := &d.spec
-	if len(s.Embed) > 0 || !d.mayCompare() || len(mapping.PrimaryKeyOf(columnsOf(d.table))) == 0 {
+	if len(s.Embed) > 0 || len(mapping.PrimaryKeyOf(columnsOf(d.table))) == 0 {
 		return
 	}
 

@@ -15,10 +15,7 @@ import (
 
 // Planner plans caches on the servers of one node. Its methods may be called from any goroutine.
 type Planner struct {
-	Log interface {
-		View(func(*fsm.State))
-		LevelInUse() int
-	}
+	Log     interface{ View(func(*fsm.State)) }
 	Catalog interface {
 		Schema
 		Checker
@@ -87,7 +84,6 @@ func (p *Planner) declare(ctx context.Context, name string, asked api.CacheReque
 	d.plan = api.CachePlan{Name: name, Revision: d.record.Revision, File: asked.File, SchemaOnly: asked.SchemaOnly,
 		ConfirmsKeyForm: asked.ConfirmKeyForm}
 	d.inheritsFold = len(asked.Spec) == 0
-	d.isUpgraded = p.Log.LevelInUse() >= mapping.LevelNewest
 
 	if err := (&stating{Planner: p, draft: d, asked: asked, permit: permit}).state(ctx); err != nil {
 		return d, err

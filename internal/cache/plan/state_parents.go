@@ -46,10 +46,6 @@ func (d *stating) keepParents(present []mapping.Parent) {
 			p.Columns = nil
 		}
 	}
-	if len(d.spec.Compare) > 0 && !d.mayCompare() {
-		d.spec.Compare = nil
-		d.spec.Columns = nil
-	}
 }
 
 // takeParentColumns sets the columns of the parents from the TABLE.COLUMN entries of --columns, and returns the remaining entries.
@@ -200,10 +196,6 @@ func withDistinctNames(parents []mapping.Parent) []mapping.Parent {
 	}
 	return parents
 }
-
-// mayCompare reports whether the plan may choose values to compare. The last release cannot do that for a cache with parents, and a
-// choice that nobody has asked for must not finish an upgrade.
-func (d *draft) mayCompare() bool { return len(d.spec.Parents) == 0 || d.isUpgraded }
 
 // mayBeOfParent reports whether the member of a value that has the name of a column may hold a parent, or a column of one.
 func (d *draft) mayBeOfParent(column string) bool {

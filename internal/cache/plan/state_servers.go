@@ -125,9 +125,6 @@ func (d *stating) chooseServers() (err error) {
 	if !slices.Contains(mapping.Ways, s.Way) {
 		return invalid("the way must be binlog, trigger, outbox or direct, not %q", s.Way)
 	}
-	if s.Way == mapping.WayDirect && !d.isUpgraded { // a script that has always passed it must not finish the upgrade
-		s.Way = mapping.WayOutbox
-	}
 	return nil
 }
 

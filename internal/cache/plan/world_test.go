@@ -48,7 +48,6 @@ func newWorld(t *testing.T) *world {
 }
 
 func (w *world) View(read func(*fsm.State)) { read(w.state) }
-func (w *world) LevelInUse() int            { return fsm.Level }
 
 func (w *world) TableFor(_ context.Context, _ mapping.Spec, name mapping.TableName) (api.Table, error) {
 	table := w.users

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
@@ -24,11 +23,6 @@ import (
 
 // ErrFile means that a file has a mistake, or nothing that a survey can check.
 var ErrFile = errors.New("the file cannot be checked")
-
-// emptyCluster stands for a cluster that has no cache yet.
-type emptyCluster struct{ *solo.Log }
-
-func (emptyCluster) LevelInUse() int { return fsm.Level }
 
 // planFile plans the adopted caches of the file, and returns notes on them and on the other entries.
 func (c *check) planFile(ctx context.Context) (notes []string, err error) {
@@ -65,7 +59,7 @@ func (c *check) planFile(ctx context.Context) (notes []string, err error) {
 }
 
 func (c *check) planEntry(ctx context.Context, entry appfile.Cache, source, target string) (warnings []string, err error) {
-	log := emptyCluster{solo.New("survey")}
+	log := solo.New("survey") // a cluster that has no cache yet
 	sources := map[string]*mysql.Source{source: c.Source}
 	reader := &shard.Reader{Servers: sources, Log: log}
 	servers := catalog.Servers{Sources: sources, Targets: map[string]*rediscache.Target{target: c.Target}, Shards: reader}

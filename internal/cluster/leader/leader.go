@@ -22,7 +22,7 @@ type Log interface {
 	Now() uint64
 	// ClusterID returns the id of the cluster.
 	ClusterID() string
-	// Level returns the level up to which commands can be logged: see package feature. It must not be called within View.
+	// Level returns the level up to which commands can be logged: see fsm.Level. It must not be called within View.
 	Level() int
 }
 

@@ -101,10 +101,6 @@ func (r *Replica) Level() int {
 	return max(fsm.LevelMin, min(l.lowest, l.inUse))
 }
 
-// LevelInUse is like [Replica.Level], but leaves out the members that have not published a level yet, as in a cluster that
-// was founded a moment ago. A command above it finishes an upgrade.
-func (r *Replica) LevelInUse() int { return r.levels().inUse }
-
 // putNode stores a node's row with the level in use. The caller must have called beginChange.
 func (r *Replica) putNode(ctx context.Context, l *leadership, n fsm.Node) error {
 	p, now := parsePublished(n.Version), r.levels()

@@ -26,17 +26,6 @@ func upgraded(t *testing.T, from int) (*cluster, *node) {
 	return c, c.leader()
 }
 
-var withNewOptionalField = fsm.PutMapping{Name: "m", Succession: &fsm.Succession{Residue: &fsm.Residue{OtherExpiry: true}}}
-
-func wantNoNewField(t *testing.T, n *node) {
-	t.Helper()
-	n.View(func(s *fsm.State) {
-		if m, exists := s.Mapping("m"); !exists || m.Residue != nil {
-			t.Errorf("got %+v, want a mapping without the field that the last release cannot read", m)
-		}
-	})
-}
-
 // levelReport is a task that reports the level in use when it starts.
 type levelReport struct {
 	node   *node
@@ -46,7 +35,7 @@ type levelReport struct {
 func (levelReport) Name() string { return "level report" }
 
 func (r levelReport) Run(ctx context.Context) error {
-	r.levels <- r.node.LevelInUse()
+	r.levels <- r.node.Status(ctx).Level
 	<-ctx.Done()
 	return nil
 }
@@ -148,8 +137,7 @@ func TestUpgrade_KeepsTheLevelUntilAnOperatorActs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, n := upgraded(t, fsm.LevelMin)
-			c.must(n, fsm.Op{Command: withNewOptionalField})
-			wantNoNewField(t, n)
+			c.must(n, fsm.Op{Command: fsm.PutMapping{Name: "m", MinLevel: fsm.LevelMin}})
 			c.stop(n)
 			c.startAll()
 			if n = c.leader(); n.Level() != fsm.LevelMin {
