@@ -227,6 +227,7 @@ func (c PutMapping) apply(s *cachesync) Result {
 		m.Miss = old.Miss
 	}
 	s.mappings.set(c.Name, m)
+	s.forgetDeletedParents(c.Name)
 	s.replaceFanOuts(c.Name, causeFanOutsRevised) // their keys number the parents of the former revision
 	if c.Succession != nil && c.Succession.OtherShards {
 		s.need(c.Name, causeOtherShards, false)
@@ -279,6 +280,9 @@ type ObserveTable struct {
 	OldKeysLastMs uint64 `cbor:"32,keyasint,omitempty" json:",omitempty"`
 	// OutboxID replaces that of the mapping; nil leaves it unchanged.
 	OutboxID *string `cbor:"33,keyasint,omitempty" json:",omitempty"`
+
+	// Fill means that the reconciliation for Need also writes the keys that may be absent.
+	Fill bool `cbor:"34,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -349,6 +353,9 @@ func (c ObserveTable) apply(s *cachesync) Result {
 		s.needComparison(c.Mapping, c.Need)
 	} else {
 		s.withRowsKept(c.Mapping, c.KeepsRows, func() { s.need(c.Mapping, c.Need, c.Overflow) })
+	}
+	if c.Fill {
+		s.noteFill(c.Mapping)
 	}
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }

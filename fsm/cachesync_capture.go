@@ -24,6 +24,8 @@ type CapturedTable struct {
 	Dropped   bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
 	Surplus   bool `cbor:"7,keyasint,omitempty" json:",omitempty"`
 	KeepsRows bool `cbor:"8,keyasint,omitempty" json:",omitempty"`
+
+	DeletedParents string `cbor:"9,keyasint,omitempty" json:",omitempty"` // further lines for those of the Need
 }
 
 // CaptureChanges logs a part of a source's binary log: its events, what it means for whole mappings, and the position
@@ -95,6 +97,7 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 		if t.Dropped {
 			s.noteDropped(t.Mapping)
 		}
+		s.noteDeletedParents(t.Mapping, t.DeletedParents)
 	}
 	return Result{}
 }

@@ -56,6 +56,9 @@ type Need struct {
 
 	// KeepsRows means that values may have changed, but that no cause has removed a row or given it other keys.
 	KeepsRows bool `cbor:"15,keyasint,omitempty" json:",omitempty"`
+
+	// DeletedParents has a line for each parent row whose deletion has cascaded to unknown rows. Package orphan has the format.
+	DeletedParents string `cbor:"16,keyasint,omitempty" json:",omitempty"`
 }
 
 // CauseReactivated is why a cache needs reconciliation when it follows a template again that a migration had made inactive. Only that
@@ -140,6 +143,7 @@ func (c ObserveServer) apply(s *cachesync) Result {
 func (s *cachesync) need(mapping, cause string, routine bool) {
 	old, needed := s.needs.get(mapping)
 	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine || old.Dropped, Dropped: old.Dropped}.withFillOf(old)
+	next.DeletedParents = old.DeletedParents
 	needed = needed && !old.Surplus // any other cause is more urgent
 	if cause == CauseReactivated && old.LostNoRow() {
 		needed = false
@@ -181,6 +185,31 @@ func (s *cachesync) noteDropped(mapping string) {
 	if need, needed := s.needs.get(mapping); needed {
 		need.Dropped = true
 		need.Routine = true
+		s.needs.set(mapping, need)
+	}
+}
+
+// noteFill makes the needed reconciliation of a mapping a fill.
+func (s *cachesync) noteFill(mapping string) {
+	if need, needed := s.needs.get(mapping); needed && need.Fill == 0 {
+		need.Fill = s.nextRevision()
+		s.needs.set(mapping, need)
+	}
+}
+
+// noteDeletedParents adds lines to [Need].DeletedParents if they fit. Without them, the repair only has to ask about more keys.
+func (s *cachesync) noteDeletedParents(mapping, lines string) {
+	need, needed := s.needs.get(mapping)
+	if needed && lines != "" && len(need.DeletedParents)+len(lines) <= DeletedParentsBytesMax {
+		need.DeletedParents += lines
+		s.needs.set(mapping, need)
+	}
+}
+
+// forgetDeletedParents is for a new revision of a mapping, which may name another table.
+func (s *cachesync) forgetDeletedParents(mapping string) {
+	if need, _ := s.needs.get(mapping); need.DeletedParents != "" {
+		need.DeletedParents = ""
 		s.needs.set(mapping, need)
 	}
 }

@@ -1,5 +1,7 @@
 package fsm
 
+import "slices"
+
 const (
 	// Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields of rows.
 	// A node stops at what it does not know, so the leader logs an op only when the cluster uses the level of that op, which takes
@@ -54,3 +56,22 @@ func levelIf(isSet bool) int {
 func (c PutCache) level() int { return c.Mapping.level() }
 
 func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin) }
+
+func (c ObserveTable) level() int { return levelIf(c.Fill) }
+
+func (c ObserveTable) reduced() Command {
+	c.Fill = false
+	return c
+}
+
+func (c CaptureChanges) level() int {
+	return levelIf(slices.ContainsFunc(c.Tables, func(t CapturedTable) bool { return t.DeletedParents != "" }))
+}
+
+func (c CaptureChanges) reduced() Command {
+	c.Tables = slices.Clone(c.Tables)
+	for i := range c.Tables {
+		c.Tables[i].DeletedParents = ""
+	}
+	return c
+}

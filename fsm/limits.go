@@ -93,6 +93,8 @@ const (
 	MisfitsMax       = 64    // shapes of one mapping's shards
 	NeedShardsMax    = 64    // that a need names; with more, all shards need reconciliation
 
+	DeletedParentsBytesMax = 256 << 10 // of one need; enough for more than 10,000 integer ids
+
 	FanOutCursorBytesMax = 32 << 10 // a primary key of 3,072 bytes fits, even if each of them needs an escape
 	pendingPerFanOut     = 10       // the cluster has room for one fan-out for each so many pending events
 

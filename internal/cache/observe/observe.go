@@ -14,6 +14,11 @@ func ComparisonNeeded(cache, cause string) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Need: cause, OnlyWrong: true}
 }
 
+// RefillNeeded records that the keys of some rows were invalidated instead of written. That loses no row, so it causes no question.
+func RefillNeeded(cache, cause string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, Need: cause, Overflow: true, KeepsRows: true, Fill: true}
+}
+
 // Gap records that a change was not delivered.
 func Gap(cache, cause string) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Miss: cause}
