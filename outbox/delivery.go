@@ -208,7 +208,7 @@ func (d *delivery) round(ctx context.Context, open []*item) (again, ok bool) {
 }
 
 // needsRow reports whether the delivery depends on the row's values. Other events only remove keys.
-func (d *delivery) needsRow(it *item) bool { return !it.event.Drop && d.rule.mapping.NeedsRow() }
+func (d *delivery) needsRow(it *item) bool { return !it.event.Drop && d.rule.readsRows() }
 
 // hasValues reports whether the offer knows a row of the batch.
 func (d *delivery) hasValues() bool {
@@ -319,11 +319,15 @@ func (d *delivery) render(open []*item) ([]*item, []rediscache.Guarded) {
 	return rendered, guarded
 }
 
-// removals returns the writes of an event that only removes keys. They remove whole keys, even in an encoding that
+// removals returns the writes of an event that only invalidates keys. One with Drop removes whole keys, even in an encoding that
 // would keep other programs' fields.
 func (d *delivery) removals(writes []mapping.Write, it *item) []mapping.Write {
 	for _, key := range it.keys {
-		writes = append(writes, mapping.Write{Key: key, Guard: d.rule.mapping.Guard(key), Op: mapping.OpDel, Only: d.rule.mapping.Removes()})
+		write := d.rule.mapping.Invalidation(key)
+		if it.event.Drop {
+			write = mapping.Write{Key: key, Guard: write.Guard, Op: mapping.OpDel, Only: d.rule.mapping.Removes()}
+		}
+		writes = append(writes, write)
 	}
 	return writes
 }
@@ -396,7 +400,7 @@ func (d *delivery) blameSource(ctx context.Context, open []*item, err error) boo
 	case errors.Is(err, mysql.ErrTableChanged): // the source itself works
 		if !d.run.parts.Tables(ctx, d.rule.name) {
 			d.postpone(open, sourceFault(err))
-		} // otherwise the rows are delivered again at once with the new record, or blocked by it
+		} // otherwise the rows are delivered again at once with the new record
 	default:
 		d.sourceFault = d.postpone(open, sourceFault(err))
 	}
@@ -422,7 +426,7 @@ func (d *delivery) postpone(open []*item, f *fault) *fault {
 	return f
 }
 
-// makeSafe removes and guards the keys of rows that will become dead letters, except keys of a type that the mapping
+// makeSafe removes and guards the keys of rows that will wait for a person, except keys of a type that the mapping
 // does not write: those belong to other programs. If that fails, the events stay pending.
 func (d *delivery) makeSafe(ctx context.Context) {
 	doomed, pairs := d.doomed()
@@ -439,20 +443,23 @@ func (d *delivery) makeSafe(ctx context.Context) {
 	}
 }
 
-// doomed returns the rows without remaining attempts and those that can only fail again. If a key is not valid for the
-// table, it is not in Redis and need not be made safe.
+// doomed returns the rows without remaining attempts, those that can only fail again, and those of a shard that does not fit
+// its mapping. If a key is not valid for the table, it is not in Redis and need not be made safe.
 func (d *delivery) doomed() (doomed []*item, pairs []rediscache.KeyPair) {
 	for i := range d.items {
 		it := &d.items[i]
 		if it.state == itemFailed && it.fault.blame == blameRow && it.event.Attempts+1 >= d.run.cfg.AttemptsMax {
 			it.state = itemDead
 		}
-		if it.state != itemDead || it.fault.class == ClassKeyInvalid {
+		isDead := it.state == itemDead && it.fault.class != ClassKeyInvalid
+		isInMisfit := it.state == itemFailed && errors.Is(it.fault.cause, shard.ErrMisfit)
+		if !isDead && !isInMisfit {
 			continue
 		}
 		doomed = append(doomed, it)
 		for _, key := range it.keys {
-			pairs = append(pairs, rediscache.KeyPair{Key: key, Guard: d.rule.mapping.Guard(key), Only: d.rule.mapping.Removes()})
+			write := d.rule.mapping.Invalidation(key)
+			pairs = append(pairs, rediscache.KeyPair{Key: key, Guard: write.Guard, Only: d.rule.mapping.Removes(), Fields: write.Fields})
 		}
 	}
 	return doomed, pairs

@@ -40,10 +40,12 @@
 //   - An event of a mapping with prefixes settles only when their keys are removed, too (package querycache).
 //   - An event becomes a dead letter only after its keys were removed and guarded. While the target cannot be reached,
 //     it stays pending.
-//   - A row of a sharded mapping whose shard cannot be read waits by itself. (TestShards_MigrationHoldsUpOnlyThoseThatDoNotFit)
+//   - A row of a sharded mapping whose shard cannot be read waits by itself. If that shard does not fit the mapping, the row's
+//     keys are invalidated meanwhile. (TestShards_MigrationHoldsUpOnlyThoseThatDoNotFit)
 //   - A failure of a source or target does not count as an attempt of any event.
 //   - If a table does not fit its mapping, that is not a failure of the source. The table is inspected, and its events
-//     are delivered by the new record, or wait (BlockedTableChanged).
+//     are delivered by the new record. If that says that the table has changed, they invalidate their keys, and settle in the
+//     same entry that requests a fill. (TestTableChanged_InvalidatesTheKeysOfItsMappingAndRequestsAFill)
 //   - Only keys of the type that the mapping writes are removed. (TestDelivery_RemovesNoKeyOfAnotherType)
 //
 // # Ownership

@@ -561,15 +561,16 @@ func TestDelivery_RowThatHasLostItsNameCausesAReconciliation(t *testing.T) {
 	})
 }
 
-// A changed table is not a failure of its source. Other tables continue, and so does this one as soon as its record
-// fits.
-func TestTableChanged_HoldsUpItsMappingAloneUntilTheRecordFits(t *testing.T) {
+// A changed table is not a failure of its source. Its rows lose their keys, and are written again as soon as its record fits.
+func TestTableChanged_InvalidatesTheKeysOfItsMappingAndRequestsAFill(t *testing.T) {
 	t.Parallel()
 	w := shared(t)
 	w.fill(t, 2)
 	spec := w.spec()
 	spec.Key = w.prefix + "other:{id}"
 	w.putMapping(t, "other", spec)
+	w.redis(t, "SET "+w.key(1)+" former")
+	w.redis(t, "SET "+w.key(2)+" former")
 	w.exec(t, "ALTER TABLE items RENAME COLUMN v TO w")
 	var looks atomic.Int64
 	record := func() (m fsm.Mapping) {
@@ -599,9 +600,15 @@ func TestTableChanged_HoldsUpItsMappingAloneUntilTheRecordFits(t *testing.T) {
 		e, _ := w.log.event(fsm.RowRef{Mapping: "other", PK: row(2).PK})
 		return e.Failure == outbox.ClassTableChanged && e.Attempts == 0
 	})
-	if e, ok := w.log.event(row(1)); !ok || e.Attempts != 0 || e.Failure != "" {
-		t.Errorf("event %+v (%v), want it pending as it was", e, ok)
+	harness.Until(t, "its event settles", func() bool { _, pending := w.log.event(row(1)); return !pending })
+	if changed, unchanged := w.cached(t, 1), w.cached(t, 2); changed != "" || unchanged != "former" {
+		t.Errorf("the changed row has %q and the other one %q, want no key and the former value", changed, unchanged)
 	}
+	w.log.View(func(s *fsm.State) {
+		if need, _ := s.NeedOf(mappingName); need.Fill == 0 {
+			t.Errorf("got the need %+v, want a fill", need)
+		}
+	})
 	for _, b := range task.Breakers() {
 		if b.State != "closed" {
 			t.Errorf("breaker %+v; the source has answered", b)
@@ -609,5 +616,7 @@ func TestTableChanged_HoldsUpItsMappingAloneUntilTheRecordFits(t *testing.T) {
 	}
 	w.exec(t, "ALTER TABLE items RENAME COLUMN w TO v")
 	w.log.Must(t, fsm.ObserveTable{Mapping: mappingName, Index: record().Index})
+	w.enqueue(t, row(1), row(2))
 	w.drained(t)
+	w.agree(t, 2)
 }

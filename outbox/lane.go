@@ -16,7 +16,7 @@ const (
 	BlockedSourceDown    = "source_down"    // the breaker of its table is not closed
 	BlockedSourceLocked  = "source_locked"  // the same, because another session holds a lock on the table
 	BlockedTargetDown    = "target_down"
-	BlockedTableChanged  = "table_changed" // the record says how it has changed, and what to do
+	BlockedTableChanged  = "table_changed" // keys are only invalidated; the record says how it has changed, and what to do
 )
 
 // Batches are small at first, because the size of the rows is unknown. Then their size is adapted to a time that is far
@@ -36,7 +36,14 @@ type rule struct {
 	mapping  *mapping.Mapping
 	source   Source // may be nil if the mapping needs no rows
 	target   Target
+
+	// waits means that the table no longer fits the mapping. No value can be written until a person has acted, but the former one
+	// must not be served meanwhile. So an event invalidates its keys, and a reconciliation writes them when the table fits again.
+	waits bool
 }
+
+// readsRows reports whether deliveries depend on the values of rows.
+func (r *rule) readsRows() bool { return r.mapping.NeedsRow() && !r.waits }
 
 // lane has the run's data about one mapping. It belongs to the deciding goroutine.
 type lane struct {
@@ -71,10 +78,6 @@ func (r *run) follow(record fsm.Mapping) {
 	}
 	l.index, l.rule, l.blocked = record.Index, nil, ""
 	l.residue = record.Residue != nil
-	if record.Changed != "" {
-		l.blocked = BlockedTableChanged
-		return
-	}
 	compiled, err := r.parts.compile(record)
 	if err != nil {
 		l.blocked = BlockedMappingBroken
@@ -84,15 +87,16 @@ func (r *run) follow(record fsm.Mapping) {
 	l.rowsMax = min(r.cfg.BatchRowsMax, batchKeysMax/compiled.DeliveredKeysMax())
 	l.rows = min(l.rows, l.rowsMax)
 	next := &rule{name: record.Name, revision: record.Revision, mapping: compiled, source: r.parts.sourceOf(record), target: r.parts.Targets[record.Target]}
+	next.waits = record.Changed != ""
 	l.source = nil
-	if compiled.NeedsRow() {
+	if next.readsRows() {
 		l.source = r.circuit(circuitName{kind: kindSource, name: record.Source, table: record.Table})
 	}
 	l.target = r.circuit(circuitName{kind: kindTarget, name: record.Target})
 	switch {
 	case next.target == nil:
 		l.blocked = BlockedTargetMissing
-	case compiled.NeedsRow() && next.source == nil:
+	case next.readsRows() && next.source == nil:
 		l.blocked = BlockedSourceMissing
 	default:
 		l.rule = next

@@ -260,7 +260,7 @@ func (r *run) stalled() bool {
 func (r *run) promptLane(s *fsm.State, o *offer, name string) (*lane, ordering) {
 	l := r.lanes[name]
 	m, exists := s.Mapping(name)
-	if !exists || !l.follows(m) || l.rule == nil || s.Paused(m) || l.down() != "" || r.parts.Holds(m) {
+	if !exists || !l.follows(m) || l.rule == nil || l.rule.waits || s.Paused(m) || l.down() != "" || r.parts.Holds(m) {
 		return nil, ordering{}
 	}
 

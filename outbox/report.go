@@ -8,6 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/incident"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 )
 
 // shardRetryMax is half of the longest pause between two attempts with a row whose shard cannot be read.
@@ -116,6 +117,10 @@ func (r *report) ops(run *run) []fsm.Op {
 	if r.needsReconciliation(run) {
 		ops = append(ops, fsm.Op{Command: fsm.ObserveTable{Mapping: r.rule.name, Need: causeUnnamed, Overflow: true}})
 	}
+	if r.rule.waits && r.rule.mapping.NeedsRow() {
+		// The table may fit again by now, and its reconciliation may have passed these rows before their keys were invalidated.
+		add(len(settle.Events), observe.RefillNeeded(r.rule.name, causeWaited))
+	}
 	add(len(settle.Events), settle)
 	add(len(settleForGood.Events), settleForGood)
 	add(len(bury.Events), bury)
@@ -136,7 +141,10 @@ func (r *report) ops(run *run) []fsm.Op {
 	return ops
 }
 
-const causeUnnamed = "a change was reported with the former key columns of its mapping"
+const (
+	causeUnnamed = "a change was reported with the former key columns of its mapping"
+	causeWaited  = "keys were invalidated while their table did not fit the cache"
+)
 
 // needsReconciliation reports whether the batch has an event without a valid key, which no fill of its revision covers.
 func (r *report) needsReconciliation(run *run) bool {

@@ -41,7 +41,7 @@ func (d *delivery) spare(ctx context.Context) {
 	rule := d.rule.mapping.Compared()
 	source := d.rule.source
 	anyRepeated := slices.ContainsFunc(d.items, func(it item) bool { return it.repeated })
-	if rule == nil || source == nil || !anyRepeated {
+	if rule == nil || source == nil || d.rule.waits || !anyRepeated {
 		return
 	}
 

@@ -41,7 +41,7 @@ func (c *cli) mappingLs() *cobra.Command {
 			t.write(w)
 			for _, m := range mappings {
 				if m.Changed != "" {
-					fmt.Fprintf(w, "\ndeliveries of %s wait: %s\n", m.Name, plain(m.Changed))
+					fmt.Fprintf(w, "\n%s only invalidates keys: %s\n", m.Name, plain(m.Changed))
 				}
 			}
 		})
@@ -86,7 +86,7 @@ func (c *cli) mappingShow() *cobra.Command {
 func writeMapping(w io.Writer, m api.Mapping) {
 	fmt.Fprintf(w, "# %s, revision %d, %d pending, %d dead\n", m.Name, m.Revision, m.Pending, m.Dead)
 	if m.Changed != "" {
-		fmt.Fprintf(w, "# deliveries wait: %s\n", plain(m.Changed))
+		fmt.Fprintf(w, "# it only invalidates keys: %s\n", plain(m.Changed))
 	}
 	text, err := toYAML(m.Spec)
 	if err != nil {

@@ -201,13 +201,27 @@ func (m *Mapping) gone() content {
 	case m.spec.NegativeTTLMillis > 0:
 		return content{Write: Write{Op: m.op(), Value: m.negative(), TTLMillis: m.spec.NegativeTTLMillis, Replace: m.replaces()}, negative: true}
 	case m.spec.Encoding == Hash:
-		fields := make([]Field, len(m.byField))
-		for i, column := range m.byField {
-			fields[i] = Field{Name: m.spec.Columns[column].Field(), Null: true}
-		}
-		return content{Write: Write{Op: OpDelFields, Fields: m.appendFormerFields(fields), Replace: m.replaces()}}
+		return content{Write: Write{Op: OpDelFields, Fields: m.nullFields(), Replace: m.replaces()}}
 	}
 	return content{Write: Write{Op: OpDel, Only: m.Removes()}}
+}
+
+// Invalidation returns the write that takes a row's value out of one of its keys, whether or not the row exists. In a hash that only
+// Quiesce fills, the fields of other programs remain.
+func (m *Mapping) Invalidation(key string) Write {
+	if m.spec.Mode == WriteThrough && m.spec.Encoding == Hash {
+		return Write{Key: key, Guard: m.Guard(key), Op: OpDelFields, Fields: m.nullFields(), Replace: m.replaces()}
+	}
+	return Write{Key: key, Guard: m.Guard(key), Op: OpDel, Only: m.Removes()}
+}
+
+// nullFields returns all fields that the mapping may have written to a hash, without values.
+func (m *Mapping) nullFields() []Field {
+	fields := make([]Field, len(m.byField))
+	for i, column := range m.byField {
+		fields[i] = Field{Name: m.spec.Columns[column].Field(), Null: true}
+	}
+	return m.appendFormerFields(fields)
 }
 
 // negative returns the value that is written for a missing row.

@@ -47,8 +47,8 @@ type rowMapper struct {
 func (m rowMapper) Keys(ctx context.Context, record fsm.Mapping, row relay.Keys) ([]string, error) {
 	keys, err := m.keys(ctx, record, catalog.RowKeys(row))
 	var invalid *mapping.InvalidError
-	if errors.As(err, &invalid) && m.changed(record.Name) != "" { // the key belongs to the changed table
-		return nil, fmt.Errorf("%w: %s", relay.ErrWhole, m.changed(record.Name))
+	if errors.As(err, &invalid) && m.changed(record.Name) != "" { // the key belongs to the changed table; the row's former key may fit
+		return keys, fmt.Errorf("%w: %s", relay.ErrWhole, m.changed(record.Name))
 	}
 	if invalid == nil {
 		return keys, err

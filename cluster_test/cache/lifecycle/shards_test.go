@@ -68,9 +68,7 @@ func TestShards_MigrationHoldsUpOnlyThoseThatDoNotFit(t *testing.T) {
 	s.exec("UPDATE @_0 SET price = 20", "DELETE FROM @_0 WHERE id = 5")
 	s.awaitPrice("@:1", 20)
 	s.awaitPrice("@:5", 0)
-	if err := s.hasPrice("@:2", 10); err != nil {
-		t.Error(err)
-	}
+	s.awaitPrice("@:2", 0)
 	s.exec("ALTER TABLE @_0 CHANGE price cost INT", "ALTER TABLE @_2 CHANGE price cost INT", "ALTER TABLE @_3 CHANGE price cost INT")
 	s.run(t, s.awaitWhy("@", "4 of 4 shards").Next+" --timeout 1m").Want(t, 0, "are in the cache")
 	s.wantPrice("@:2", 21)

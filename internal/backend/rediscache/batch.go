@@ -41,6 +41,8 @@ type KeyPair struct {
 	Key   string
 	Guard string
 	Only  string // the only type that is removed; empty: any
+
+	Fields []mapping.Field // if there are any, a hash loses only these
 }
 
 // Begin opens a connection to each server of the keys, or to all servers if there are no keys, and reads the server's

@@ -135,7 +135,10 @@ func (p *part) invalidateCalls(pairs []KeyPair, own share) []*call {
 		pair := &pairs[own.index(i)]
 		current.keys++
 		current.names = append(current.names, &pair.Key, &pair.Guard)
-		current.values = append(current.values, pair.Only)
+		current.values = append(current.values, pair.Only, len(pair.Fields))
+		for _, field := range pair.Fields {
+			current.values = append(current.values, field.Name)
+		}
 	}
 	return calls
 }

@@ -246,7 +246,8 @@ return finish(outcomes)
 `
 
 // invalidateSource removes data keys and sets the time of the invalidation in their guards. KEYS are as above. ARGV has
-// the guard's TTL, then for each key the only type that is removed, or "" for any. It is always safe to run, any number
+// the guard's TTL, then for each key the only type that is removed, or "" for any, and the number and the names of the only
+// fields that a hash loses. It is always safe to run, any number
 // of times, so it needs no token and no deadline. A guard of another type is not changed, because apply refuses such a
 // key anyway. The time never moves back, because after a change of the clock a write that began before the invalidation
 // could otherwise be accepted.
@@ -254,10 +255,16 @@ const invalidateSource = `
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local outcomes = {}
+local at = 2
 for i = 1, #KEYS, 2 do
   local guard = KEYS[i + 1]
-  local only = ARGV[(i + 3) / 2]
-  if only == '' or redis.call('TYPE', KEYS[i]).ok == only then redis.call('UNLINK', KEYS[i]) end
+  local only, fields = ARGV[at], tonumber(ARGV[at + 1])
+  if fields > 0 and redis.call('TYPE', KEYS[i]).ok == 'hash' then
+    for field = 1, fields do redis.call('HDEL', KEYS[i], ARGV[at + 1 + field]) end
+  elseif only == '' or redis.call('TYPE', KEYS[i]).ok == only then
+    redis.call('UNLINK', KEYS[i])
+  end
+  at = at + 2 + fields
   local fence = redis.pcall('HGET', guard, 'b')
   if type(fence) == 'table' and not string.find(fence.err, 'WRONGTYPE', 1, true) then return fence end
   if type(fence) ~= 'table' then

@@ -239,7 +239,7 @@ func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now
 	now = c.record(record.Name)
 	switch {
 	case now.Changed != "" && now.Changed != record.Changed:
-		c.logger.Warn("a mapping does not match its table any more; its events wait", "mapping", record.Name, "reason", now.Changed)
+		c.logger.Warn("a mapping does not match its table any more; changed rows only lose their keys", "mapping", record.Name, "reason", now.Changed)
 	case now.Inactive != "" && now.Inactive != record.Inactive:
 		c.logger.Warn("some keys of an adopted cache may no longer be invalidated", "mapping", record.Name, "reason", now.Inactive)
 	case record.Changed != "" && now.Changed == "":
