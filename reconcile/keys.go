@@ -40,6 +40,7 @@ type keyPhase struct {
 
 	missLogged bool // see noteLeftOrphans
 	deletions
+	cascaded cascadedRows
 	approval approval
 	question question
 }
@@ -52,7 +53,10 @@ func (p *reconciliation) compareKeys(ctx context.Context, parts Parts) error {
 		return err
 	}
 	defer k.scanner.Close()
-	k.seekOrphans()
+	if err := k.seekOrphans(ctx); err != nil {
+		return err
+	}
+	k.cascaded = k.newCascadedRows()
 	k.deletions = deletions{holds: parts.Holds, deleted: parts.Deleted}
 	if err := k.begin(ctx); err != nil {
 		return err
@@ -114,6 +118,9 @@ func (k *keyPhase) run(ctx context.Context) error {
 			return err
 		}
 		if err := k.deleteDue(ctx); err != nil {
+			return err
+		}
+		if err := k.invalidateCascaded(ctx); err != nil {
 			return err
 		}
 		if err := k.checkLateRows(ctx); err != nil {
@@ -319,6 +326,9 @@ func (k *keyPhase) count(part *keyPart, s *compare.Suspect, outcome compare.Outc
 	switch {
 	case outcome == compare.InFlight:
 		part.counts.InFlight++
+	case outcome == compare.Confirmed && k.cascaded.parents.Prove(s.Key, seen.Held()):
+		part.decided.Deleted++
+		k.cascaded.due = append(k.cascaded.due, s.Ref)
 	case outcome == compare.Confirmed && k.isAdopted(), seen.IsKept():
 		k.countAdopted(part, s, seen)
 	case outcome == compare.Confirmed:

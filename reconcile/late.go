@@ -85,15 +85,20 @@ func (p *reconciliation) enqueueRepairs(ctx context.Context, rows []fsm.RowRef) 
 		if err := p.paceRemovals(ctx, len(batch)); err != nil {
 			return err
 		}
-		batch = p.comparer.Events(batch)
-		result, err := p.propose(ctx, fsm.EnqueueEvents{Events: batch, Reconciliation: p.logged.ID,
-			Drop: p.logged.Mode == fsm.ReconciliationInvalidate, LongKeys: fsm.HasLongKeys(batch), VeryLongKeys: fsm.HasVeryLongKeys(batch)})
-		if err != nil {
+		if err := p.enqueue(ctx, batch); err != nil {
 			return err
-		}
-		if result.Refused() {
-			return fmt.Errorf("%w: %s", errMoved, result.Detail)
 		}
 	}
 	return nil
+}
+
+// enqueue enqueues an event for each of some rows in one command.
+func (p *reconciliation) enqueue(ctx context.Context, rows []fsm.RowRef) error {
+	rows = p.comparer.Events(rows)
+	result, err := p.propose(ctx, fsm.EnqueueEvents{Events: rows, Reconciliation: p.logged.ID,
+		Drop: p.logged.Mode == fsm.ReconciliationInvalidate, LongKeys: fsm.HasLongKeys(rows), VeryLongKeys: fsm.HasVeryLongKeys(rows)})
+	if err == nil && result.Refused() {
+		return fmt.Errorf("%w: %s", errMoved, result.Detail)
+	}
+	return err
 }

@@ -18,6 +18,8 @@ type Source interface {
 	// ReadWindows returns no chunks if the windows must be read one by one.
 	ReadWindows(ctx context.Context, m *mapping.Mapping, windows []mysql.Window) ([]mysql.Chunk, error)
 	Split(ctx context.Context, m *mapping.Mapping, part mysql.Part) (at []string, err error)
+	// UniqueKeysOf returns the columns of each unique index of a mapping's table, or nothing if they are unknown.
+	UniqueKeysOf(ctx context.Context, m *mapping.Mapping) ([][]string, error)
 	ThreadsRunning(ctx context.Context) (int, error)
 	// Received and AwaitApplied are for a replica, which may be behind the data that the cache follows. For a primary,
 	// Received returns nothing.

@@ -75,7 +75,9 @@ func (t *Task) orphanReader(ctx context.Context, record fsm.Reconciliation) (*re
 		return nil, err
 	}
 
-	p.seekOrphans()
+	if err := p.seekOrphans(ctx); err != nil {
+		return nil, err
+	}
 	return p, nil
 }
 

@@ -16,7 +16,7 @@ const (
 const NoExpiry = -1
 
 // Actual is what Redis holds for a data key. Value is for TypeString, and for sets that of [EncodeMembers]. Fields are for TypeHash, in any order, including
-// fields of other programs.
+// fields of other programs. The Value of a string is nil if it was not read.
 type Actual struct {
 	Type      string
 	Value     []byte

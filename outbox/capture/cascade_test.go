@@ -199,8 +199,8 @@ func TestCascade_WhoseRowsAreTooManyEndsInAReconciliation(t *testing.T) {
 		t.Skipf("this machine cannot read a million rows in time; the read has ended after %v", took)
 	}
 	const want = fsm.CauseCascade + "shops, and they are more than 1000000"
-	if len(keys) > 0 || needs["offers"] != want {
-		t.Errorf("got %d keys and the needs %q, want no key and %q", len(keys), needs, want)
+	if len(keys) < 1_000_000 || needs["offers"] != want {
+		t.Errorf("got %d keys and the needs %q, want the first million and %q", len(keys), needs, want)
 	}
 }
 
@@ -240,6 +240,12 @@ func adoptedSpecOf(table string) mapping.Spec {
 	return spec
 }
 
+func owningSpecOf(table string) mapping.Spec {
+	spec := specOf(table)
+	spec.OwnsPrefix = true
+	return spec
+}
+
 func (w *world) followAdopted(table string) {
 	w.Helper()
 	w.put(adoptedSpecOf(table))
@@ -256,7 +262,7 @@ func TestCascade_IntoALargeWriteThroughCacheCostsAnAdoptedOneNothing(t *testing.
 		"CREATE TABLE carts (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES guests (id) ON DELETE CASCADE)", fill("carts", 2),
 		"CREATE PROCEDURE clean_up() BEGIN START TRANSACTION; DELETE FROM shops; DELETE FROM guests WHERE id = 1; COMMIT; END")
 	w.skipIfCascadesAreLogged()
-	w.put(specOf("offers"))
+	w.put(owningSpecOf("offers"))
 	w.followAdopted("carts")
 
 	release := w.hold("CALL clean_up()")
@@ -270,7 +276,8 @@ func TestCascade_IntoAWriteThroughCacheIsLimitedForAWholeTransaction(t *testing.
 	tier.Full(t)
 	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 4), fill("offers", 100_001), "UPDATE offers SET shop = 1 + id % 4")
 	w.skipIfCascadesAreLogged()
-	w.follow("offers")
+	w.put(owningSpecOf("offers"))
+	w.follow()
 
 	w.exec("BEGIN", "DELETE FROM shops WHERE id = 3", "DELETE FROM shops WHERE id = 4", "COMMIT")
 	if keys := w.expectNeeds(); len(keys) != 50_000 {
@@ -293,6 +300,40 @@ func TestCascade_IntoALargeAdoptedCacheNamesEachRow(t *testing.T) {
 	if keys := w.expectNeeds(); len(keys) != 50_001 {
 		t.Errorf("got %d keys, want 50001", len(keys))
 	}
+}
+
+func TestCascade_IntoALargeCacheWhoseRepairWouldAskNamesEachRow(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 100_002), "UPDATE offers SET shop = 1 + id % 2")
+
+	withOtherData := owningSpecOf("offers")
+	withOtherData.Encoding, withOtherData.Keep = mapping.String, []string{"offers:9*"}
+	for i, spec := range []mapping.Spec{specOf("offers"), withOtherData} {
+		w.put(spec)
+		w.follow()
+		w.exec(fmt.Sprint("DELETE FROM shops WHERE id = ", i+1))
+		if keys := w.expectNeeds(); len(keys) != 50_001 {
+			t.Errorf("got %d keys for %+v, want 50001", len(keys), spec)
+		}
+	}
+}
+
+func TestCascade_ThatCannotFollowOneForeignKeyFollowsTheOthers(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, _ := ownWorld(t, shopsTable, offersTable, strings.Replace(offersTable, "offers", "awards", 1), strings.Replace(offersTable, "offers", "visits", 1),
+		fill("shops", 9), "INSERT INTO awards VALUES (1, 1, 0)", "INSERT INTO visits VALUES (2, 1, 0)")
+	w.skipIfCascadesAreLogged()
+	w.put(specOf("awards"))
+	w.put(specOf("visits"))
+	w.follow("offers")
+
+	// The snapshots cannot learn of a changed row whose foreign key the log lacks.
+	w.exec("INSERT INTO offers VALUES (3, 2, 0)")
+	w.expect(`offers["3"]`)
+	w.exec("SET binlog_row_image = MINIMAL", "BEGIN", "UPDATE offers SET id = 4", "SET binlog_row_image = FULL", "DELETE FROM shops WHERE id = 1", "COMMIT")
+	w.expect(`awards["1"] offers["3"] offers["4"] visits["2"]`, "awards", "shortly before", "offers", "shortly before", "visits", "shortly before")
 }
 
 // A join can have 61 tables. The lookups take so long that the snapshot must ask whether DDL waits for any of these.

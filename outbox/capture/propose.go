@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/binlog"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/pause"
 	"github.com/quiescehq/quiesce/internal/util/text"
@@ -43,11 +44,12 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 			return err
 		}
 	}
+	deletedParents := s.deletedParents(ctx, b)
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		m := s.assignment.mappings[name]
 		cause := needs[name]
 		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(cause.Text), Dropped: cause.Dropped, Surplus: cause.Surplus,
-			Routine: cause.Cascade || cause.Deletes, KeepsRows: cause.KeepsRows}
+			Routine: cause.Cascade || cause.Deletes, KeepsRows: cause.KeepsRows, DeletedParents: deletedParents[name]}
 		if slices.Contains(identify, name) {
 			t.Captured = s.identity(created, m).String()
 			s.identified[name] = time.Now()
@@ -83,6 +85,29 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 		s.state.status.Needs += uint64(raised)
 	})
 	return nil
+}
+
+// deletedParents returns the lines for [fsm.Need].DeletedParents by mapping, as many as fit into one command.
+func (s *session) deletedParents(ctx context.Context, b binlog.Batch) map[string]string {
+	parents, err := s.server.DeletedParents(ctx, b)
+	if err != nil && ctx.Err() == nil {
+		s.logger.Warn("cannot check the parent rows of a cascade, so its repair may ask about their keys", "error", err)
+	}
+
+	lines := map[string][]string{}
+	bytesLeft := fsm.DeletedParentsBytesMax
+	for _, parent := range parents {
+		line := orphan.ParentLine(parent.Columns, parent.Values)
+		if bytesLeft -= len(line); bytesLeft >= 0 {
+			lines[parent.Mapping] = append(lines[parent.Mapping], line)
+		}
+	}
+
+	joined := map[string]string{}
+	for name, own := range lines {
+		joined[name] = strings.Join(own, "")
+	}
+	return joined
 }
 
 // addRevisions adds the revisions by which a command names its rows, so that the state refuses it after a change of their mapping.

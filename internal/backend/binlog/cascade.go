@@ -1,6 +1,7 @@
 package binlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +15,8 @@ import (
 const (
 	lookupValuesMax = 500 // parents in one query
 
-	// writtenRowsMax limits the cascades of a transaction that reach only write-through caches, whose repair destroys nothing. While the
-	// keys of a larger one wait for room in the log, the stream takes no snapshot, so a cascade into an adopted cache would be missed.
+	// writtenRowsMax limits the cascades of a transaction that a repair can replace: see [Stream.repairSuffices]. While the keys of a
+	// larger one wait for room in the log, the stream takes no snapshot, so a cascade into another cache would be missed.
 	writtenRowsMax = 50_000
 )
 
@@ -105,6 +106,8 @@ func (s *Stream) cascade(ctx context.Context, parent *watched, changes parentCha
 
 	if changes.updates { // unknown children have new values now
 		s.past.lose(&s.current, parent)
+	} else {
+		s.noteDeleted(parent, changes.all)
 	}
 	for _, name := range changes.mappings {
 		s.found.add(name, Cause{Text: fmt.Sprintf("%s%s, and %v", fsm.CauseCascade, parent.name.table, err), Cascade: true})
@@ -126,21 +129,24 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes par
 	s.current.cascades = true
 	w := walk{from: from, into: &s.found, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes.all}},
 		budget: keptRowsMax, tooLarge: errCascadeTooLarge}
-	isAdopted := func(name string) bool { return s.request.Mappings[name].Spec().Mode == mapping.Invalidate }
-	if !slices.ContainsFunc(changes.mappings, isAdopted) {
+	repairSuffices := s.repairSuffices(changes.mappings)
+	if repairSuffices {
 		w.budget, w.tooLarge = max(0, writtenRowsMax-s.current.writtenRows), errRepairIsCheaper
 		defer func() { s.current.writtenRows = writtenRowsMax - w.budget }()
 	}
 
 	known := len(s.found.keys)
-	if err := w.run(ctx); err != nil {
-		if err != errUntracked && err != errNoIndex && err != errRepairIsCheaper { // the next events must not wait for the same failure
-			s.past.drop(from)
-		}
-		s.found.keys = s.found.keys[:known] // the reconciliation covers the others
+	err := w.run(ctx)
+	if err != nil && err != errRepairIsCheaper { // the next events must not wait for the same failure
+		s.past.drop(from)
+	}
+	err = cmp.Or(err, w.skipped)
+	if err != nil && repairSuffices {
+		s.found.keys = s.found.keys[:known]
 		return err
 	}
 
+	// Even if some rows are unknown, each that was found is one key less about which a repair has to ask.
 	for _, step := range w.steps[1:] {
 		for _, c := range step.changes {
 			step.table.addKeys(&s.found, c.before, false)
@@ -151,7 +157,16 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes par
 			}
 		}
 	}
-	return nil
+	return err
+}
+
+// repairSuffices reports whether a repair of some mappings can take the place of the keys of a cascade. It must delete the keys of
+// the deleted rows by itself, and must not destroy the correct values of an adopted cache.
+func (s *Stream) repairSuffices(mappings []string) bool {
+	return !slices.ContainsFunc(mappings, func(name string) bool {
+		spec := s.request.Mappings[name].Spec()
+		return spec.Mode == mapping.Invalidate || !spec.OwnsEveryRowKey()
+	})
 }
 
 // addKeys adds the keys that a row has in the mappings of its table. exists reports whether the row has them from now on.
@@ -177,6 +192,7 @@ type walk struct {
 
 	budget   int   // for further rows; negative if there were too many
 	tooLarge error // says so
+	skipped  error // why the children of some foreign key are unknown, although the snapshot can be read
 }
 
 // step has changes of one table.
@@ -194,7 +210,10 @@ func (w *walk) run(ctx context.Context) error {
 	for i := 0; i < len(w.steps); i++ {
 		parent := w.steps[i]
 		for _, e := range parent.table.children {
-			if err := w.descend(ctx, e, parent); err != nil {
+			switch err := w.descend(ctx, e, parent); {
+			case err == errUntracked, err == errNoIndex: // the other foreign keys can still be followed
+				w.skipped = err
+			case err != nil:
 				return err
 			}
 		}

@@ -166,10 +166,15 @@ const anyValue = "any"
 // bucket returns a text that two values of a foreign key share if the server takes them for equal, or anyValue if only the
 // server can tell. Different values may share a bucket, which costs no more than needless events.
 func (e *cascadingKey) bucket(values version) string {
+	return bucketOf(values, func(i int) mapping.Column { return e.child.columns[e.columns[i]].Column })
+}
+
+// bucketOf is [cascadingKey.bucket] for the values of any columns.
+func bucketOf(values version, columnAt func(int) mapping.Column) string {
 	reduced := make(version, len(values))
 	for i, cell := range values {
 		var known bool
-		if reduced[i].Bytes, known = reduce(e.child.columns[e.columns[i]].Column, cell.Bytes); !known {
+		if reduced[i].Bytes, known = reduce(columnAt(i), cell.Bytes); !known {
 			return anyValue
 		}
 	}

@@ -46,6 +46,8 @@
 // change, and takes newer children from the log. This works for CASCADE and SET NULL, on delete and on update, through any
 // number of tables, including system-versioned ones. A parent without children costs one query for each foreign key.
 //
+// If no snapshot is old enough, the log still proves which parents were deleted: see [Server.DeletedParents].
+//
 // A new snapshot is opened every two seconds and none is used for more than ten, so InnoDB's purge is delayed only briefly.
 // Only one that is serving a large transaction lasts for up to a minute.
 // If the leader freezes, the server ends its session after ten seconds. On MySQL a snapshot holds no lock between queries.
@@ -81,7 +83,7 @@
 // In memory are one batch, up to ten more of the present transaction, 8 MiB of images for each of the two, one event of at most
 // 130 MiB, and at most 32 MiB for unpacking a compressed transaction. Larger
 // events are skipped: rows then name their whole mappings, and a statement all mappings. Each of two snapshots remembers at most
-// 500,000 rows, and a cascade has at most a million, or 50,000 if it reaches only write-through caches. A row counts once more for each
+// 500,000 rows, and a cascade has at most a million, or 50,000 if it reaches only caches that Quiesce writes and owns. A row counts once more for each
 // 256 bytes of its keys. Up to a million keys wait for the end of a transaction with cascades, and as many for the commits of
 // XA transactions.
 //

@@ -84,6 +84,7 @@ type Batch struct {
 	shapes  map[tableName]*shape // set with Dependencies
 	number  uint64               // of the last transaction with changes
 	commits commits
+	deleted deletions // see Server.DeletedParents
 
 	imageBytes int
 }
@@ -105,6 +106,7 @@ type changes struct {
 	whole   map[string]Cause
 	unkeyed map[string]mapping.UnkeyedRow
 	shards  []ShardChange
+	deleted deletions
 }
 
 // addRow adds the key of a row from its key columns. If it can have none, addRow returns why, unless one of them is NULL. It
@@ -381,6 +383,7 @@ func (s *Stream) publish() error {
 		s.found.whole, s.found.unkeyed = nil, nil
 		b.Shards = append(b.Shards, s.found.shards...)
 		s.found.shards = nil
+		b.deleted.take(&s.found.deleted)
 
 		// Note the commit under the same lock as its keys, or they could be taken and delivered without waiting until it is visible.
 		s.noteCommit()

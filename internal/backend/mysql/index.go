@@ -97,6 +97,17 @@ func (s *Source) UniqueKeys(ctx context.Context, table string) (keys [][]string,
 	return keys, err
 }
 
+// UniqueKeysOf returns the columns of each unique index of a mapping's table, also if they can be NULL.
+func (s *Source) UniqueKeysOf(ctx context.Context, m *mapping.Mapping) (keys [][]string, err error) {
+	all, err := s.In(m.Spec().Database).indexes(ctx, m.Spec().Table)
+	for _, x := range all {
+		if x.unique {
+			keys = append(keys, x.columns)
+		}
+	}
+	return keys, err
+}
+
 // Lookups returns the lists of columns by which a table's rows are found quickly: first those of each unique index, and then the
 // first column of any other index. unique is the number of the former.
 func (s *Source) Lookups(ctx context.Context, table string) (lists [][]string, unique int, err error) {

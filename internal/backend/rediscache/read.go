@@ -281,6 +281,8 @@ func (r keyRead) content() (mapping.Actual, error) {
 		return mapping.Actual{Type: mapping.TypeNone}, nil
 	case err != nil:
 		return mapping.Actual{}, otherType(err)
+	case value == nil: // which would mean that it was not read
+		value = []byte{}
 	}
 	return mapping.Actual{Type: mapping.TypeString, Value: value}, nil
 }

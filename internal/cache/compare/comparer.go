@@ -95,6 +95,9 @@ func (c *Comparer) SetOccasion(occasion orphan.Occasion) {
 	c.seeksOrphans = true
 }
 
+// SetUniqueKeys sets the unique keys of the table, which show the templates that count rows: see [orphan.CountsNoRows].
+func (c *Comparer) SetUniqueKeys(keys [][]string) { c.uniqueKeys = keys }
+
 // Ref returns the name under which the state knows a row.
 func (c *Comparer) Ref(tuple []string) fsm.RowRef {
 	return fsm.RowRef{Mapping: c.Name, PK: mapping.EncodeKey(tuple)}

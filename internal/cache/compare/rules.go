@@ -91,7 +91,8 @@ type rules struct {
 	ofReaders     *forms.Examiner // nil unless both readers and Quiesce write the values
 	distrust      Distrust
 	occasion      orphan.Occasion
-	valuesChanged bool // see Comparer.SetValuesChanged
+	valuesChanged bool       // see Comparer.SetValuesChanged
+	uniqueKeys    [][]string // see Comparer.SetUniqueKeys
 
 	seed        maphash.Seed
 	countedKeys map[uint64]struct{} // hashes of the keys that were counted for earlier rows
@@ -295,7 +296,7 @@ func (r *rules) judgeOrphans(keys []string, values []mapping.Actual) Result {
 
 		fate := orphan.Classify(r.mapping.Whole(), keys[i], value).Fate(r.occasion)
 		switch {
-		case fate == orphan.Ignore:
+		case fate == orphan.Ignore, fate == orphan.Ask && orphan.CountsNoRows(r.mapping.Whole(), keys[i], value, r.uniqueKeys):
 			all.Foreign = true
 		case r.mapping.Foreign() && !r.readable.HoldsRow(value):
 			// The application has cached that there is no row, which is correct.

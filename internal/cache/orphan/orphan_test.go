@@ -76,6 +76,9 @@ func TestClassify_FirstMatchingLineApplies(t *testing.T) {
 		"a row behind a new header":        {"u:{id}", readable, "u:7", expiring("v2|" + row), Unknown},
 		"a cached miss among rows":         {"u:{id}", readable, "u:7", expiring("null"), Unrelated},
 		"a cached miss":                    {"u:{name}", "", "u:ann", expiring("*"), Unrelated},
+		"a cached empty text":              {"u:{name}", "", "u:ann", expiring(""), Unrelated},
+		"a text that was not read":         {"u:{name}", "", "u:ann", mapping.Actual{Type: mapping.TypeString}, Unknown},
+		"a zero":                           {"u:{id}", "", "u:7", expiring("0"), Unknown},
 		"a row":                            {"u:{name}", readable, "u:ann", expiring(row), Unknown},
 		"a row with a computed member":     {"u:{name}", readable, "u:ann", expiring(`{"id":7,"name":"ann","url":"/7"}`), Unknown},
 		"a row whose columns were dropped": {"u:{id}", onlyID, "u:7", expiring(row), Unknown},
@@ -97,6 +100,57 @@ func TestClassify_FirstMatchingLineApplies(t *testing.T) {
 		if got := Classify(adopted(t, c.template, c.settings), c.key, c.value); got != c.want {
 			t.Errorf("%s has the class %s, want %s", name, got, c.want)
 		}
+	}
+}
+
+func TestCountsNoRows_OnlyUnderATemplateThatSeveralRowsShare(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		template, key, value string
+		uniqueKeys           [][]string
+		want                 bool
+	}{
+		"no rows":                      {"n:{name}", "n:ann", "0", [][]string{{"id"}}, true},
+		"a part of a unique key":       {"n:{name}", "n:ann", "0", [][]string{{"id"}, {"name", "city"}}, true},
+		"the count of deleted rows":    {"n:{name}", "n:ann", "3", [][]string{{"id"}}, false},
+		"a column by the primary key":  {"n:{id}", "n:7", "0", [][]string{{"id"}}, false},
+		"a column by another one":      {"n:{name}", "n:ann", "0", [][]string{{"id"}, {"Name"}}, false},
+		"a table with unknown indexes": {"n:{name}", "n:ann", "0", nil, false},
+	} {
+		value := mapping.Actual{Type: mapping.TypeString, Value: []byte(c.value)}
+		if got := CountsNoRows(adopted(t, c.template, ""), c.key, value, c.uniqueKeys); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestDeletedParents_ProveOnlyTheRowsThatReferToThem(t *testing.T) {
+	t.Parallel()
+	const readable = `,"encoding":"json","compare":["@"],"columns":[{"name":"id"},{"name":"name"},{"name":"city","as":"City"}]`
+	lines := ParentLine([]string{"city"}, []string{"Oslo"}) + ParentLine([]string{"name", "city"}, []string{"bob", "Rome"})
+	parents := NewDeletedParents(adopted(t, "u:{id}", readable), lines)
+
+	for value, want := range map[string]bool{
+		`{"id":7,"name":"ann","City":"Oslo"}`:                           true,
+		`{"id":7,"City":{"String":"Oslo","Valid":true}}`:                true,
+		`{"value":{"id":7,"City":"Oslo"},"expires":1}`:                  true,
+		`a:2:{s:2:"id";i:7;s:4:"City";s:4:"Oslo";}`:                     true,
+		`{"id":7,"name":"bob","City":"Rome"}`:                           true,
+		`{"id":7,"name":"ann","City":"Rome"}`:                           false,
+		`{"id":7,"name":"bob"}`:                                         false,
+		`{"id":7,"name":"Oslo","City":null}`:                            false,
+		`{"id":8,"City":"Oslo"}`:                                        false,
+		`{"City":"Oslo","step":2}`:                                      false,
+		"\x80\x05\x95" + `{"id":7,"name":"ann","City":"Oslo"}` + "\x94": false,
+	} {
+		if got := parents.Prove("u:7", mapping.Actual{Type: mapping.TypeString, Value: []byte(value)}); got != want {
+			t.Errorf("%q: got %t, want %t", value, got, want)
+		}
+	}
+
+	row := mapping.Actual{Type: mapping.TypeString, Value: []byte(`{"id":7,"name":"ann","city":"Oslo"}`)}
+	if NewDeletedParents(adopted(t, "u:{id}", ""), lines).Prove("u:7", row) {
+		t.Error("a value that is not compared has proved a deletion")
 	}
 }
 

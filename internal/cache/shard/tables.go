@@ -156,6 +156,16 @@ func (t *Tables) ThreadsRunning(ctx context.Context) (most int, err error) {
 	return most, nil
 }
 
+// UniqueKeysOf returns the unique keys of the first shard that fits the mapping.
+func (t *Tables) UniqueKeysOf(ctx context.Context, m *mapping.Mapping) ([][]string, error) {
+	for _, x := range t.layout().tables {
+		if source := t.reader.Servers[x.Source]; source != nil && !x.misfit {
+			return source.UniqueKeysOf(ctx, m.InShard(NameOf(x.Shard)))
+		}
+	}
+	return nil, nil
+}
+
 // Received returns nothing, because the sources of a node are primaries.
 func (*Tables) Received(context.Context) (mysql.Received, error) { return nil, nil }
 

@@ -159,19 +159,6 @@ func shownNames(members map[string]value) (names []string) {
 	return slices.Compact(names)
 }
 
-var placeholders = []string{"", `""`, "*", "-", "null", "nil", "none", "{}", "[]", "n;"}
-
-// serializedNils has nil in Python's pickle of each protocol, in Ruby's Marshal and in MessagePack.
-var serializedNils = []string{"N.", "\x80\x02N.", "\x80\x03N.", "\x80\x04N.", "\x80\x05N.", "\x04\x080", "\xc0"}
-
-// IsPlaceholder reports whether a value is one of those by which applications cache that there is no row.
-func IsPlaceholder(actual mapping.Actual) bool {
-	if actual.Type != mapping.TypeString || len(actual.Value) > len("null") {
-		return false
-	}
-	return slices.Contains(serializedNils, string(actual.Value)) || slices.Contains(placeholders, strings.ToLower(string(Unpacked(actual.Value))))
-}
-
 // compareAbsent judges a column without a member. Libraries leave out NULL, and some also zero and the empty text.
 func compareAbsent(cell mapping.Cell) outcome {
 	switch {

@@ -2,6 +2,7 @@ package forms
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -46,4 +47,37 @@ func (x *Examiner) HoldsRow(actual mapping.Actual) bool {
 		}
 	}
 	return false
+}
+
+// RowIn returns the texts that a value has for the mapping's columns, by their names in lower case, and without those that are NULL.
+// It returns nil unless the value repeats each column of its key, which tells a cached row from other data with some of the same fields.
+func (x *Examiner) RowIn(key string, actual mapping.Actual) map[string]string {
+	tuple, fits := x.m.Parse(key)
+	if !fits || actual.Type != x.m.Spec().Encoding.Type() {
+		return nil
+	}
+
+	row := map[string]string{}
+	members, _ := x.adoptedMembers(actual)
+	for i, spec := range x.m.Spec().Columns {
+		member, exists := members[spec.Field()]
+		if inner, isWrapped := nullable(member); isWrapped {
+			member = inner
+		}
+		if !exists || member.kind == null {
+			continue
+		}
+
+		if x.m.Columns()[i].Base() == "uuid" { // keys and the binary log have it without hyphens
+			member.text = strings.ReplaceAll(member.text, "-", "")
+		}
+		row[strings.ToLower(spec.Name)] = member.text
+	}
+
+	for i, c := range x.m.KeyColumns() {
+		if tuple[i] != mapping.NoValue && !strings.EqualFold(row[strings.ToLower(c.Name)], tuple[i]) {
+			return nil
+		}
+	}
+	return row
 }
