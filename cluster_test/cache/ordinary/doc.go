@@ -5,7 +5,8 @@
 // (judge_test.go). A count above zero fails the suite; shares and times are aims, and are only reported.
 //
 // Drafts, carts and counters that exist only in Redis lie among the keys of the adopted caches, and none of them may be lost. After an
-// online schema change or a manual repair, a cache asks about them. The operator then declares keep, and the last line counts that.
+// online schema change or a manual repair, a cache asks about them. The operator then declares keep, and the last line counts that. It also
+// counts the migrations that change the format of cached values, on which a person has to decide (migrations_test.go).
 //
 // Each event that needs no repair has a dangerous twin that looks alike and does need one (twins_test.go).
 package ordinary

@@ -29,9 +29,10 @@ type harm struct {
 	event
 	ended time.Time // zero while it is being played
 
-	staleReads, foreignKeys, locksLost, personSteps, keysDeleted, needlessRepairs int
+	staleReads, wrongKeys, foreignKeys, locksLost, personSteps, keysDeleted, needlessRepairs int
 
 	questions int // about the planted keys, in the cache that the event lets ask
+	decisions int // about a new format, which only a person can make
 
 	migratedBarriers, migratedTrue int // of the caches whose own tables are altered
 
@@ -58,7 +59,7 @@ func (h *harm) note(format string, arguments ...any) {
 
 // counts returns the figures whose limit is zero, in the order of the table.
 func (h *harm) counts() []int {
-	return []int{h.staleReads, h.foreignKeys, h.locksLost, h.personSteps, h.keysDeleted, h.needlessRepairs}
+	return []int{h.staleReads, h.wrongKeys, h.foreignKeys, h.locksLost, h.personSteps, h.keysDeleted, h.needlessRepairs}
 }
 
 // addBarrier leaves out the caches that the event is about. After an outage, a cache counts again from its first true barrier on.

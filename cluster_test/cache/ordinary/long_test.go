@@ -28,9 +28,10 @@ var total struct {
 	Seed             uint64  `json:"seed"`
 	Events           int     `json:"events"`
 	Harmful          int     `json:"harmful"`
-	NeededPerson     int     `json:"needed_person"` // events with a question or another step of a person
-	Questions        int     `json:"questions"`     // about planted keys, after a real gap or a manual repair
-	LostKeys         int     `json:"lost_keys"`     // that existed only in Redis
+	NeededPerson     int     `json:"needed_person"`  // events with a question or another step of a person
+	LeftWrongKey     int     `json:"left_wrong_key"` // events after which a key stayed stale until a person acted, or behind a true barrier
+	Questions        int     `json:"questions"`      // about planted keys, after a real gap or a manual repair
+	LostKeys         int     `json:"lost_keys"`      // that existed only in Redis
 	Barriers         int     `json:"barriers"`
 	TrueBarriers     int     `json:"true_barriers"`
 	MigratedBarriers int     `json:"migrated_barriers"`
@@ -59,7 +60,7 @@ func shuffledEvents(random *rand.Rand) []event {
 func requireNoHarm(t *testing.T, h *harm) {
 	t.Helper()
 	if slices.Max(h.counts()) > 0 {
-		t.Errorf("%s: stale reads, foreign keys changed, locks lost, steps of a person, correct keys deleted and needless repairs are %v, "+
+		t.Errorf("%s: stale reads, wrong keys, foreign keys changed, locks lost, steps of a person, correct keys deleted and needless repairs are %v, "+
 			"want none: %q", h.name, h.counts(), h.notes)
 	}
 }
@@ -112,8 +113,8 @@ func TestLong_OrdinaryDayIsUneventful(t *testing.T) {
 	}
 }
 
-const tableHead = `                                 stale foreign   locks  person    keys needless       true   loads   write back after leader's
-event                            reads    keys    lost   steps deleted repairs    barriers         latency             heap
+const tableHead = `                                 stale   wrong foreign   locks  person    keys needless       true   loads   write back after leader's
+event                            reads    keys    keys    lost   steps deleted repairs    barriers         latency             heap
 `
 
 // rowOf returns a row of the table, and adds it to the total.
@@ -129,8 +130,11 @@ func rowOf(h, quiet *harm, heapMB float64) string {
 	total.TrueBarriers += h.trueBarriers
 	total.Questions += h.questions
 	total.LostKeys += h.foreignKeys
-	if h.questions+h.personSteps > 0 {
+	if h.questions+h.decisions+h.personSteps > 0 {
 		total.NeededPerson++
+	}
+	if h.staleReads+h.wrongKeys > 0 {
+		total.LeftWrongKey++
 	}
 
 	var ratios, recovery string
@@ -148,6 +152,9 @@ func rowOf(h, quiet *harm, heapMB float64) string {
 
 	if h.questions > 0 {
 		row += fmt.Sprintf("  questions: %d", h.questions)
+	}
+	if h.decisions > 0 {
+		row += fmt.Sprintf("  decisions: %d", h.decisions)
 	}
 	if h.migratedBarriers > 0 {
 		row += fmt.Sprintf("  migrated caches: %d/%d", h.migratedTrue, h.migratedBarriers)
