@@ -3,7 +3,6 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"math"
 	"net/http"
@@ -12,19 +11,11 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/apiview"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/util/secret"
-	"github.com/quiescehq/quiesce/internal/util/text"
-	"github.com/quiescehq/quiesce/reconcile/bound"
 	"github.com/quiescehq/quiesce/reconcile/schedule"
 )
-
-// boundConfidence is the confidence of the estimate that a sample allows for all rows.
-const boundConfidence = 0.95
-
-// wholePPM selects all rows.
-const wholePPM = 1_000_000
 
 func (s *Server) startReconciliation() operation[api.StartReconciliation, api.ReconciliationStarted] {
 	return operation[api.StartReconciliation, api.ReconciliationStarted]{s: s, name: api.OpStartReconciliation,
@@ -114,8 +105,8 @@ func checkReconciliation(o *api.ReconciliationOptions) (fsm.ReconciliationOption
 	if o.CapPercent != nil {
 		out.CapPercent = *o.CapPercent
 	}
-	out.SamplePPM = uint64(math.Round(o.Sample * wholePPM))
-	sampled := out.SamplePPM != 0 && out.SamplePPM != wholePPM
+	out.SamplePPM = uint64(math.Round(o.Sample * apiview.WholePPM))
+	sampled := out.SamplePPM != 0 && out.SamplePPM != apiview.WholePPM
 	switch {
 	case o.Sample != 0 && out.SamplePPM == 0:
 		return out, invalid("body.sample", "must be at least 0.000001")
@@ -230,39 +221,7 @@ func (s *Server) reconciliationsUnder() map[uint64]ReconciliationProgress {
 }
 
 func reconciliationOf(v view, x fsm.Reconciliation, under map[uint64]ReconciliationProgress) api.Reconciliation {
-	c := x.Counts
-	out := api.Reconciliation{ID: x.ID, Mapping: x.Mapping, Revision: x.Revision, Mode: string(x.Mode), State: string(x.State), Phase: api.ReconciliationPhaseRows, ApprovalFor: string(x.ApprovalFor), Reason: secret.StoredError(x.Reason),
-		Range: rangeOf(x.ReconciliationOptions), Orphans: x.Orphans, FillMissing: x.Fill, Cap: x.Cap, CapPercent: x.CapPercent, Allowance: x.Allowance(), Removals: x.Removals,
-		ConfirmDelayMs: x.ConfirmMs, Rate: x.RateMax, Cursor: x.Cursor, Filled: x.Filled, Expected: sumOf(x.Expected), Actual: sumOf(x.Actual), AgeMs: v.since(x.StartedAt), Index: x.Index,
-		Counts: api.ReconciliationCounts{Rows: c.Rows, Equal: c.Equal, FormatOnly: c.FormatOnly, NotCached: c.NotCached, InFlight: c.InFlight, NotComparable: c.NotComparable, LeftOut: c.LeftOut, Stale: c.Stale, Missing: c.Missing,
-			WrongType: c.WrongType, NoTTL: c.NoTTL, Repaired: c.Repaired, Differences: c.Differences()}}
-	if sampled(x.ReconciliationOptions) {
-		out.Sample = float64(x.SamplePPM) / wholePPM
-		if looked := c.Equal + c.NotCached + c.Differences(); looked > 0 {
-			out.Bound = &api.ReconciliationBound{Confidence: boundConfidence, ShareAtMost: bound.Upper(c.Differences(), looked, boundConfidence)}
-		}
-	}
-	out.UncheckedKeys, out.UncheckedRows = x.Unchecked.Keys, x.Unchecked.Rows
-	out.Clean = x.State == fsm.ReconciliationDone && x.Clean()
-	for _, n := range x.NotComparable {
-		out.NotComparable = append(out.NotComparable, api.NotComparable{Reason: n.Reason, Rows: n.Rows, PK: parts(n.PK), Key: n.Key})
-	}
-	if x.Phase == fsm.ReconciliationKeys {
-		out.Phase = api.ReconciliationPhaseKeys
-	}
-	if k := x.Keys; x.Orphans {
-		out.Keys = &api.ReconciliationKeys{Looked: k.Looked, Matched: k.Matched, Foreign: k.Foreign, InFlight: k.InFlight, Orphan: x.AllOrphans(),
-			Removed: k.Removed + x.Decided.Deleted, Kept: x.Decided.Kept}
-	}
-	out.Cause, out.Failure = x.Cause, x.FailureCode()
-	if x.Recheck {
-		out.Cause = "the leader checks whether an earlier finding still holds"
-	}
-	if x.Slot != 0 {
-		out.Slot = time.UnixMilli(int64(x.Slot)).UTC().Format(time.RFC3339)
-	}
-	out.TookMs = minus(x.FinishedAt, x.StartedAt)
-	out.Estimate, out.Percent = expectedRows(x)
+	out := apiview.Reconciliation(x, v.now)
 	if p, ok := under[x.ID]; ok && x.State == fsm.ReconciliationRunning {
 		out.Progress = &api.ReconciliationProgress{RowsPerSecond: p.RowsPerSecond, ETAMs: uint64(max(p.ETA, 0).Milliseconds()), Waiting: p.Waiting, Throttled: p.Throttled, Open: p.Open, ChunkRows: p.ChunkRows}
 	}
@@ -272,59 +231,12 @@ func reconciliationOf(v view, x fsm.Reconciliation, under map[uint64]Reconciliat
 	return out
 }
 
-func sampled(o fsm.ReconciliationOptions) bool { return o.SamplePPM%wholePPM != 0 }
-
-// expectedRows returns the estimated number of rows that a reconciliation compares, and the percentage that it has
-// compared. The latter is below 100 until the reconciliation has ended.
-func expectedRows(x fsm.Reconciliation) (rows uint64, percent float64) {
-	rows = x.Estimate
-	switch {
-	case x.State == fsm.ReconciliationDone, x.Phase == fsm.ReconciliationKeys:
-		return rows, 100
-	case rows == 0:
-		return 0, 0
-	}
-	return rows, min(99.9, math.Floor(1_000*float64(x.Counts.Read())/float64(rows))/10)
-}
-
-func rangeOf(o fsm.ReconciliationOptions) *api.ReconciliationRange {
-	if o.From == "" && o.To == "" {
-		return nil
-	}
-	return &api.ReconciliationRange{From: rawParts(o.From), To: rawParts(o.To)}
-}
-
-// rawParts returns a canonical key as JSON values, or nil for none.
-func rawParts(pk string) []json.RawMessage {
-	if pk == "" {
-		return nil
-	}
-	var out []json.RawMessage
-	for _, part := range parts(pk) {
-		out = append(out, raw(part))
-	}
-	return out
-}
-
-func sumOf(d fsm.ReconciliationSum) api.ReconciliationDigest {
-	return api.ReconciliationDigest{Count: d.Count, Digest: fmt.Sprintf("%016x%016x", d.Hi, d.Lo)}
-}
-
 func findDifferences(v view, id string) (api.Differences, uint64, fsm.Code) {
 	x, ok := reconciliationByID(v, id)
 	if !ok {
 		return api.Differences{}, 0, fsm.CodeReconciliationNotFound
 	}
-	out := api.Differences{Index: v.Revision(), Differences: []api.Difference{}, Total: x.Counts.Differences() + x.AllOrphans()}
-	isSecret := v.hasSecretKey(x.Mapping)
-	for _, d := range x.Samples {
-		if isSecret {
-			out.Differences = append(out.Differences, api.Difference{PK: []string{}, Key: text.Hidden, Class: d.Class, Expected: text.Hidden, Actual: text.Hidden})
-			continue
-		}
-		out.Differences = append(out.Differences, api.Difference{PK: parts(d.PK), Key: d.Key, Class: d.Class, Expected: d.Expected, Actual: d.Actual,
-			ExpectedAt: d.ExpectedAt, ActualAt: d.ActualAt, Member: d.Member, ExpectedMember: d.ExpectedMember, ActualMember: d.ActualMember})
-	}
+	out := api.Differences{Index: v.Revision(), Differences: apiview.Differences(x, v.hasSecretKey(x.Mapping)), Total: x.Counts.Differences() + x.AllOrphans()}
 	return out, 0, ""
 }
 
@@ -408,10 +320,10 @@ func listSchedules(v view, q *Named, p *page) api.Schedules {
 func scheduleOf(v view, x fsm.Schedule, now time.Time) api.Schedule {
 	limit, percent := x.Cap, x.CapPercent
 	out := api.Schedule{Mapping: x.Mapping, Version: x.Version, Next: []string{}, LastReconciliation: x.LastReconciliation, Skipped: x.Skipped, Index: x.Index,
-		PutSchedule: api.PutSchedule{Cron: x.Cron, Zone: x.Zone, JitterMs: x.JitterMs, ReconciliationOptions: api.ReconciliationOptions{Mode: string(x.Mode), Range: rangeOf(x.ReconciliationOptions), Orphans: x.Orphans,
+		PutSchedule: api.PutSchedule{Cron: x.Cron, Zone: x.Zone, JitterMs: x.JitterMs, ReconciliationOptions: api.ReconciliationOptions{Mode: string(x.Mode), Range: apiview.Range(x.ReconciliationOptions), Orphans: x.Orphans,
 			FillMissing: x.Fill, Cap: &limit, CapPercent: &percent, ConfirmDelayMs: x.ConfirmMs, Rate: x.RateMax}}}
-	if sampled(x.ReconciliationOptions) {
-		out.Sample = float64(x.SamplePPM) / wholePPM
+	if apiview.IsSample(x.ReconciliationOptions) {
+		out.Sample = float64(x.SamplePPM) / apiview.WholePPM
 	}
 	if !v.showsKeysOf(x.Mapping) {
 		hideKeysOfRange(out.Range)

@@ -158,18 +158,6 @@ func rowAfter(p *page, mapping string) fsm.RowRef {
 	return fsm.RowRef{Mapping: name, PK: pk}
 }
 
-// parts returns the parts of a canonical key.
-func parts(pk string) []string {
-	if tuple, err := mapping.DecodeKey(pk); err == nil {
-		return tuple
-	}
-	var out []string
-	if err := json.Unmarshal([]byte(pk), &out); err != nil {
-		return []string{pk}
-	}
-	return out
-}
-
 // rowWanted reports whether a row passes the filter, and whether later rows can pass it.
 func rowWanted(filter, mapping string) (wanted, later bool) {
 	return filter == "" || filter == mapping, filter == "" || mapping <= filter

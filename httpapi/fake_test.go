@@ -18,6 +18,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/apiview"
 	"github.com/quiescehq/quiesce/internal/cluster/reach"
 	"github.com/quiescehq/quiesce/internal/cluster/replica"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
@@ -245,7 +246,7 @@ func (m *fakeMappings) Look(_ context.Context, _ fsm.Mapping, key string) (api.K
 	if key == `["13"]` {
 		verdict = api.VerdictStale
 	}
-	return api.KeyCheck{Row: &api.KeyRow{PK: parts(key), Values: map[string]*string{}}, Keys: []api.CachedKey{{Key: "k", Verdict: verdict, Type: "string", TTLMs: -1}}}, nil
+	return api.KeyCheck{Row: &api.KeyRow{PK: apiview.KeyParts(key), Values: map[string]*string{}}, Keys: []api.CachedKey{{Key: "k", Verdict: verdict, Type: "string", TTLMs: -1}}}, nil
 }
 
 // Reconciliation refuses to compare the mapping blind.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/apiview"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -300,7 +301,7 @@ func (c stateCollector) collectReconciliations(gauge func(d *prometheus.Desc, v 
 // cleanReconciliation reports whether a reconciliation compared all rows and found no difference. One that repaired
 // differences does not count.
 func cleanReconciliation(p fsm.Reconciliation) bool {
-	return p.From == "" && p.To == "" && !sampled(p.ReconciliationOptions) && p.Counts.Differences() == 0 && p.AllOrphans() == 0
+	return p.From == "" && p.To == "" && !apiview.IsSample(p.ReconciliationOptions) && p.Counts.Differences() == 0 && p.AllOrphans() == 0
 }
 
 // foundBy returns the differences of a reconciliation by class. It includes classes without any, so that graphs return

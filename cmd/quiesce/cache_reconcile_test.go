@@ -299,6 +299,23 @@ func TestReconcileOnce_FindsWhatDiffersWithAccountsThatMayOnlyRead(t *testing.T)
 	}
 }
 
+func TestReconcileOnce_CountsAnAdoptedKeyWithoutARow(t *testing.T) {
+	pool.Parallel(t)
+	d := newDrift(t)
+	d.set(900, `{"id":900,"name":"gone","card":"4111"}`)
+	adopted := "mode: invalidate\ncompare: [\"" + d.prefix + "order:{id}\"]\n"
+
+	text, code := d.once("-f", d.file(adopted), "--orphans")
+	if code != exitDivergent || !strings.Contains(text, ", 1 key without a row") || !strings.Contains(text, d.key(900)) {
+		t.Errorf("got exit code %d, want %d and the one key without a row:\n%s", code, exitDivergent, text)
+	}
+
+	text, code = d.once("-f", d.file(adopted+"keep: [\""+d.key(900)+"\"]\n"), "--orphans")
+	if code != 0 || strings.Contains(text, d.key(900)) {
+		t.Errorf("got exit code %d, want 0 and no mention of the key under keep:\n%s", code, text)
+	}
+}
+
 func TestReconcileOnce_SaysWhatIsWrong(t *testing.T) {
 	pool.Parallel(t)
 	d := newDrift(t)

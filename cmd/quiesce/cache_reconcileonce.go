@@ -20,12 +20,12 @@ import (
 	"github.com/quiescehq/quiesce/internal/backend/address"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/cache/apiview"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/util/text"
 	"github.com/quiescehq/quiesce/reconcile"
-	"github.com/quiescehq/quiesce/reconcile/bound"
 )
 
 const (
@@ -65,8 +65,8 @@ Accounts: the DSN can also come from $` + envDSN + `, and the password of Redis 
 Other users can see arguments in the list of processes. The Redis user needs the keys, +@read, +@connection and
 +time, and +info for --orphans. On a MySQL replica the account needs REPLICATION CLIENT (MariaDB: SLAVE MONITOR).
 
-Exit codes: 0 all cached rows are equal, 65 rows differ or could not be compared, 66 nothing was compared, 75
-rows changed meanwhile or the command was interrupted, 77 failed.`,
+Exit codes: 0 all cached rows are equal, 65 rows differ or could not be compared, or --orphans has found a key
+without a row, 66 nothing was compared, 75 rows changed meanwhile or the command was interrupted, 77 failed.`,
 		Example: `  quiesce reconciliation once --mysql 'reader:secret@tcp(10.0.0.5:3306)/shop' --redis 10.0.0.6:6379 -f orders.yaml
   quiesce reconciliation once --mysql 'reader:secret@tcp(10.0.0.5:3306)/shop' --redis 10.0.0.6:6379 -f orders.yaml --sample 0.01 --json`,
 		Args: takes(cobra.NoArgs),
@@ -140,10 +140,14 @@ func (c *cli) compareOnce(ctx context.Context, asked onceAsked) error {
 	if err != nil {
 		return err
 	}
-	if servers.spec.HasSecretKey() {
-		report.hideExamples()
+
+	// Without a cluster, nothing shows that no deletion was missed. So a key without a row may be stale, whoever owns it.
+	verdict := c.concludeReconciliation(report, servers.cache())
+	if keys := report.Reconciliation.Keys; verdict == nil && keys != nil && keys.Kept > 0 {
+		return advise(&exitError{exitDivergent, fmt.Errorf("found %s without a row", text.Count(keys.Kept, "key"))},
+			"list the keys that are not cached rows under keep in the mapping file")
 	}
-	return c.concludeReconciliation(report, servers.cache())
+	return verdict
 }
 
 // openOnce connects to both servers and checks that they can be compared. Its error says exactly what is wrong.
@@ -389,7 +393,7 @@ func (c *cli) runOnce(parent context.Context, p *onceServers, options fsm.Reconc
 	wake, stop := log.Watch("reconciliations", "")
 	defer stop()
 	for over := false; !over; {
-		report := onceReport(log, task, id)
+		report := onceReport(log, task, id, p.spec)
 		if err = view.show(report.Reconciliation); err != nil || report.Reconciliation.State != api.ReconciliationRunning {
 			break
 		}
@@ -397,7 +401,7 @@ func (c *cli) runOnce(parent context.Context, p *onceServers, options fsm.Reconc
 	}
 	cancel()
 	err = errors.Join(err, group.Wait())
-	report := onceReport(log, task, id)
+	report := onceReport(log, task, id, p.spec)
 	if err == nil && report.Reconciliation.State == api.ReconciliationRunning {
 		err = &exitError{exitNotInTime, errors.New("interrupted before all rows were compared")}
 	}
@@ -437,78 +441,23 @@ func (p *onceServers) begin(log *solo.Log, options fsm.ReconciliationOptions) (u
 	return started.Reconciliation.ID, nil
 }
 
-// boundConfidence is the confidence of the bound that a sample gives, as in the API.
-const boundConfidence = 0.95
+// onceReport returns the report of the one reconciliation.
+func onceReport(log *solo.Log, task *reconcile.Task, id uint64, spec mapping.Spec) reconciliationReport {
+	var record fsm.Reconciliation
+	log.View(func(s *fsm.State) { record, _ = s.Reconciliation(id) })
+	shown := apiview.Reconciliation(record, log.Now())
 
-// onceReport returns the report of the one reconciliation. It has no id, because it exists only in this process.
-func onceReport(log *solo.Log, task *reconcile.Task, id uint64) reconciliationReport {
-	var p fsm.Reconciliation
-	log.View(func(s *fsm.State) { p, _ = s.Reconciliation(id) })
-	c, k, now := p.Counts, p.Keys, log.Now()
-	out := reconciliationReport{Differences: []api.Difference{}, Reconciliation: api.Reconciliation{Mapping: p.Mapping, Mode: string(p.Mode), State: string(p.State), Phase: api.ReconciliationPhaseRows, Reason: p.Reason,
-		Orphans: p.Orphans, Sample: float64(p.SamplePPM) / 1_000_000, ConfirmDelayMs: p.ConfirmMs, Rate: p.RateMax, Estimate: p.Estimate, AgeMs: now - min(now, p.StartedAt),
-		Counts:   api.ReconciliationCounts{Rows: c.Rows, Equal: c.Equal, FormatOnly: c.FormatOnly, NotCached: c.NotCached, InFlight: c.InFlight, NotComparable: c.NotComparable, LeftOut: c.LeftOut, Stale: c.Stale, Missing: c.Missing, WrongType: c.WrongType, NoTTL: c.NoTTL, Differences: c.Differences()},
-		Expected: digestOf(p.Expected), Actual: digestOf(p.Actual)}}
-	reconciliation := &out.Reconciliation
-	if p.FinishedAt > 0 {
-		reconciliation.TookMs = p.FinishedAt - min(p.FinishedAt, p.StartedAt)
-	}
-	if p.From != "" || p.To != "" {
-		reconciliation.Range = &api.ReconciliationRange{From: keyPartsIf(p.From), To: keyPartsIf(p.To)}
-	}
-	sampled := p.SamplePPM%1_000_000 != 0
-	if sampled {
-		if looked := c.Equal + c.NotCached + c.Differences(); looked > 0 {
-			reconciliation.Bound = &api.ReconciliationBound{Confidence: boundConfidence, ShareAtMost: bound.Upper(c.Differences(), looked, boundConfidence)}
-		}
-	} else {
-		reconciliation.Sample = 0
-	}
-	if p.Orphans {
-		reconciliation.Keys = &api.ReconciliationKeys{Looked: k.Looked, Matched: k.Matched, Foreign: k.Foreign, InFlight: k.InFlight, Orphan: k.Orphan}
-	}
-	if p.Phase == fsm.ReconciliationKeys {
-		reconciliation.Phase = api.ReconciliationPhaseKeys
-	}
-	switch {
-	case p.State == fsm.ReconciliationDone, p.Phase == fsm.ReconciliationKeys:
-		reconciliation.Percent = 100
-	case reconciliation.Estimate > 0:
-		reconciliation.Percent = min(99.9, math.Floor(1_000*float64(c.Read())/float64(reconciliation.Estimate))/10)
-	}
+	// The reconciliation exists only in this process, so no other command knows these numbers.
+	shown.ID, shown.Revision, shown.Index = 0, 0, 0
+
 	for _, g := range task.Progress() {
-		reconciliation.Progress = &api.ReconciliationProgress{RowsPerSecond: g.RowsPerSecond, ETAMs: uint64(max(g.ETA, 0).Milliseconds()), Waiting: g.Waiting, Throttled: g.Throttled, Open: g.Open, ChunkRows: g.ChunkRows}
+		shown.Progress = &api.ReconciliationProgress{RowsPerSecond: g.RowsPerSecond, ETAMs: uint64(max(g.ETA, 0).Milliseconds()), Waiting: g.Waiting, Throttled: g.Throttled, Open: g.Open, ChunkRows: g.ChunkRows}
 	}
-	for _, d := range p.Samples {
-		out.Differences = append(out.Differences, api.Difference{PK: partsOf(d.PK), Key: d.Key, Class: d.Class, Expected: d.Expected, Actual: d.Actual,
-			ExpectedAt: d.ExpectedAt, ActualAt: d.ActualAt, Member: d.Member, ExpectedMember: d.ExpectedMember, ActualMember: d.ActualMember})
+	if spec.HasSecretKey() {
+		shown.Cursor = ""
+		for i, n := range shown.NotComparable {
+			shown.NotComparable[i] = api.NotComparable{Reason: n.Reason, Rows: n.Rows, PK: []string{}}
+		}
 	}
-	reconciliation.Clean = p.State == fsm.ReconciliationDone && p.Clean()
-	for _, n := range p.NotComparable {
-		reconciliation.NotComparable = append(reconciliation.NotComparable, api.NotComparable{Reason: n.Reason, Rows: n.Rows, PK: partsOf(n.PK), Key: n.Key})
-	}
-	return out
-}
-
-// hideExamples removes the keys and values from a report, as a node does for a cache whose key looks secret.
-func (r *reconciliationReport) hideExamples() {
-	for i, d := range r.Differences {
-		r.Differences[i] = api.Difference{PK: []string{}, Key: text.Hidden, Class: d.Class, Expected: text.Hidden, Actual: text.Hidden}
-	}
-	for i, n := range r.Reconciliation.NotComparable {
-		r.Reconciliation.NotComparable[i] = api.NotComparable{Reason: n.Reason, Rows: n.Rows, PK: []string{}}
-	}
-}
-
-// partsOf returns the parts of an encoded key.
-func partsOf(pk string) []string {
-	parts, err := mapping.DecodeKey(pk)
-	if err != nil {
-		return []string{pk}
-	}
-	return parts
-}
-
-func digestOf(d fsm.ReconciliationSum) api.ReconciliationDigest {
-	return api.ReconciliationDigest{Count: d.Count, Digest: fmt.Sprintf("%016x%016x", d.Hi, d.Lo)}
+	return reconciliationReport{Reconciliation: shown, Differences: apiview.Differences(record, spec.HasSecretKey())}
 }
