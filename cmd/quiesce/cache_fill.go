@@ -66,10 +66,8 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	if err := a.rowsLeftOut(last); err != nil {
 		return err
 	}
-	if last.FillMissing && last.Counts.NotCached > 0 {
-		full := fmt.Errorf("%s of %s could not be added, because Redis has used 90 %% of its maxmemory",
-			thousands(last.Counts.NotCached), text.Count(last.Counts.Rows, "row"))
-		return a.adviseMemory(&exitError{exitFailed, full})
+	if err := a.rowsWithoutRoom(ctx, last, end.Cache); err != nil {
+		return err
 	}
 	wantsDirect := a.asked.way == api.WayDirect || a.spec.Way == mapping.WayDirect
 	isDirectAsAsked := wantsDirect && end.Cache.Reason == api.CacheDirectEvents // such a cache is never current
@@ -94,6 +92,9 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	counts := last.Counts
 	fresh := a.writtenNow(ctx, written, counts.Rows)
 	a.step("rows", "%s of %s are in the cache%s", thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows), fresh)
+	if last.FillMissing && counts.NotCached > 0 {
+		a.step("rows", "there is no key for %s in which every cached column is NULL", text.Count(counts.NotCached, "row"))
+	}
 	if a.entry == nil { // the plan of a file has shown it
 		a.showSample()
 	}
@@ -105,6 +106,37 @@ func (a *addition) awaitFill(ctx context.Context) error {
 		a.step("warning", "%s: %s", end.Cache.Why, end.Cache.Next)
 	}
 	return nil
+}
+
+// rowsWithoutRoom returns an error if a fill has left rows out because Redis is full. The fill counts such rows together with the
+// rows that have no value to write, so the state of Redis decides if the cache can have both.
+func (a *addition) rowsWithoutRoom(ctx context.Context, fill api.Reconciliation, cache api.Cache) error {
+	if !fill.FillMissing || fill.Counts.NotCached == 0 {
+		return nil
+	}
+
+	if mayLackValue(a.spec) && !cache.TargetFull {
+		target, err := a.setupOfTarget(ctx)
+		if err != nil {
+			return err
+		}
+		if isFull := target != nil && target.FreeBytes != nil && *target.FreeBytes == 0; !isFull {
+			return nil
+		}
+	}
+
+	full := fmt.Errorf("%s of %s could not be added, because Redis has used 90 %% of its maxmemory",
+		thousands(fill.Counts.NotCached), text.Count(fill.Counts.Rows, "row"))
+	return a.adviseMemory(&exitError{exitFailed, full})
+}
+
+// mayLackValue reports whether a row can have nothing to write. A hash and a single value leave NULL out, and a key is never NULL.
+func mayLackValue(spec mapping.Spec) bool {
+	omitsNull := spec.Encoding == mapping.Hash || spec.Encoding == mapping.String || spec.Encoding == mapping.Raw
+	isKey := func(c mapping.ColumnSpec) bool {
+		return slices.Contains(spec.PrimaryKey, c.Name) || slices.Contains(spec.KeyColumns, c.Name)
+	}
+	return omitsNull && !slices.ContainsFunc(spec.Columns, isKey)
 }
 
 // setupOfTarget checks a cache of the same target, for its count of evicted keys. It returns nil if this cache fails its check.
