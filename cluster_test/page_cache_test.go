@@ -108,6 +108,29 @@ func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
 	harness.Eventually(t, time.Minute, "the key", func() error { return cache.Get(t.Context(), servers.Prefix+"n:5").Err() })
 }
 
+func TestPage_ShowsAValueBeforeAndAfterAMigration(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	servers, cache := services.Require(t), services.OwnRedis(t)
+	db := services.Open(t, servers.MySQLDSN)
+	services.ExecAll(t, db, "CREATE TABLE quiesce_marker (reader INT UNSIGNED NOT NULL PRIMARY KEY, commits BIGINT UNSIGNED NOT NULL)",
+		"CREATE TABLE products (id INT PRIMARY KEY, price DOUBLE)", "INSERT INTO products VALUES (1, 5)")
+	c := harness.Start(t, harness.Options{Nodes: 1, Open: true, MySQL: servers.MySQLDSN, Binlog: servers.MySQLDSN, Redis: cache.Addr})
+	v := newViewer(t, "http://"+c.Nodes[0].HTTPAddr+"/ui/", nil)
+	newCLI(t, c).must(t, 0, "--timeout", "1m", "cache", "add", "products")
+	v.sees(v.open("cache?name=products", ""), 200, "!See what becomes of the values")
+
+	services.Exec(t, db, "ALTER TABLE products MODIFY price DECIMAL(12,2)")
+	v.await("cache?name=products", "See what becomes of the values")
+	const settings = "change=1&name=products&source=main&table=products&key="
+	form := v.confirmation(settings, "column price is now decimal(12,2), was double; in products:1, 5 becomes 5.00")
+
+	// The viewer has not seen this format, although the specification is the same.
+	services.Exec(t, db, "ALTER TABLE products MODIFY price DECIMAL(12,3)")
+	v.sees(v.open("plan", form), 200, "This is the new plan", "5 becomes 5.000")
+	v.sees(v.open("plan", v.confirmation(settings)), 200, "The cache was changed.")
+}
+
 func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
@@ -137,7 +160,9 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 		"!<b>product", "!checked", "!a lamp")
 	v.sees(v.open("plan?source=main&table=products&template=", ""), 200, "choose at least one template", `!name="shown"`)
 	settings := url.Values{"source": {"main"}, "table": {"products"}, "template": {"<b>product:{id}", ""}}.Encode()
-	form := v.confirmation(settings, "no key is invalidated now", "Adopt the cache", "quiesce cache adopt products", "!Keys expire")
+	form := v.confirmation(settings, "no key is invalidated now", "Adopt the cache", "quiesce cache adopt products", "!Keys expire",
+		"a table swap", `name="owns_prefix"> Every key of these templates is a cached row`)
+	v.confirmation(settings+"&owns_prefix=on", "--owns-prefix=true", "!a table swap")
 	v.sees(v.open("plan", form), 200, "The cache was added.")
 	v.await("caches", "settled as of")
 

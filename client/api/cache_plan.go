@@ -88,6 +88,10 @@ type CachePlan struct {
 	AsksKeyForm     bool `json:"asks_key_form,omitempty" doc:"A migration has given the keys another form, and barriers would stay false without confirm_key_form"`
 	ConfirmsKeyForm bool `json:"confirms_key_form,omitempty" doc:"The request has confirm_key_form"`
 
+	ChangedColumns []ColumnChange `json:"changed_columns,omitempty" doc:"The cache waits after a migration of these columns, and the request would accept their new format. Its notes show a value of each"`
+
+	AsksOwnership bool `json:"asks_ownership,omitempty" doc:"The cache adopts new keys, and the request does not say with owns_prefix whether each of them is a cached row"`
+
 	PrefixUnknown bool `json:"prefix_unknown,omitempty" doc:"A short scan could not show that Redis has no key of this form, so the cache would not own them"`
 
 	SchemaOnly bool `json:"schema_only,omitempty" doc:"Rows and keys were not examined"`
@@ -111,6 +115,13 @@ type CacheNote struct {
 
 	Setting string `json:"setting,omitempty" doc:"The field of the request that the text advises to change, such as exclude"`
 	Fact    string `json:"fact,omitempty" doc:"With setting: the text without that advice, which names a flag"`
+}
+
+// ColumnChange is a column that a migration has changed or dropped.
+type ColumnChange struct {
+	Column  string `json:"column" doc:"That of an embedded table or a parent as TABLE.COLUMN"`
+	WasType string `json:"was_type" doc:"For which the cache was declared"`
+	Type    string `json:"type,omitempty" doc:"Absent if the column is gone"`
 }
 
 // KeyForm describes the keys of one template.

@@ -121,7 +121,7 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 		return err
 	}
 
-	p.askForKeyForms()
+	p.askQuestions()
 	if err := p.carryOut(ctx); err != nil {
 		return err
 	}
@@ -138,18 +138,6 @@ func (p *filePlan) offerRepairs(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// askForKeyForms lets a person at a terminal confirm the form that a migration has given the keys of a cache. A pipeline cannot know it.
-func (p *filePlan) askForKeyForms() {
-	if p.asked.yes || !isTerminal(os.Stdin) {
-		return
-	}
-	for _, change := range p.changes {
-		if a := change.cache; a != nil && a.plan.AsksKeyForm {
-			a.asked.confirmKeyForm = p.confirm("Does your application use the new form of the keys of "+a.name+"?", false) == nil
-		}
-	}
 }
 
 // noteExclusions tells the cluster of exclusions that change no value, such as that of a column which was dropped.

@@ -56,6 +56,7 @@ the free memory of Redis, and the keys that are already there. Then it takes thr
 
 If a step fails, fix the problem that it reports and run the command again. If the cache already exists, only the
 settings that you pass as flags are changed. For example, --way switches between triggers and the binary log.
+After a migration that changes the format of the values, it shows one before and after, and asks if it runs at a terminal.
 
 By default the table is called NAME, the keys are NAME:{primary key}, and a value is a JSON object with all
 columns, except for those that look secret, such as password_hash. --columns '*,password_hash' adds such a column.
@@ -112,7 +113,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.BoolVar(&asked.acceptSpellings, "accept-spellings", false, "in mode invalidate: "+acceptSpellingsUsage)
 	flags.StringSliceVar(&asked.ignoreChanges, "ignore-changes", nil, "in mode invalidate: "+ignoreChangesUsage)
 	flags.BoolVar(&asked.literalPrefixes, "literal-prefixes", false, literalPrefixesUsage)
-	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
+	flags.BoolVar(&asked.yes, "yes", false, yesUsage)
 	flags.BoolVar(&asked.confirmKeyForm, "confirm-key-form", false, "confirm that your application uses the form that a migration has given an adopted cache's keys")
 	flags.StringArrayVar(&asked.renamed, "renamed", nil, "a column that was renamed, as OLD=NEW or TABLE.OLD=NEW; values keep the old name; can be repeated")
 	return cmd
@@ -125,6 +126,7 @@ type addition struct {
 	entry *api.CacheRequest // of a file; nil for cache add
 
 	hidesRows    bool
+	isDescribed  bool                               // its plan was shown before a question
 	targetChecks *coalesce.Group[*api.MappingSetup] // of the file; nil for cache add
 
 	name     string
@@ -185,7 +187,7 @@ func (a *addition) run(ctx context.Context, name string) error {
 		return nil
 	}
 
-	if err := a.confirmPrefixes(); err != nil {
+	if err := a.askQuestions(); err != nil {
 		return err
 	}
 	if err := inTurn(ctx, a.declare, a.awaitFill, a.dropFormerTriggers); err != nil {
@@ -490,9 +492,7 @@ func (a *addition) putCache(ctx context.Context) error {
 	if a.entry != nil { // its plan was shown before
 		return nil
 	}
-	if !a.addsPrefix() { // the question about a new prefix has shown the plan
-		a.describe()
-	}
+	a.describeOnce()
 	if a.spec.Way == mapping.WayBinlog {
 		a.step("binlog", "the leader follows the table in the binary log")
 	}

@@ -30,7 +30,8 @@ Without --key or --prefix, the command only looks: it scans Redis, and proposes 
 to cache the table. Without a table it does so for all tables, and prints a file for quiesce apply. Sessions, locks
 and drafts can look like caches, and removing them would lose data, so read what it proposes.
 
-With --key, it adopts these templates, in addition to those that the cache has already. With --prefix, each change of
+With --key, it adopts these templates, in addition to those that the cache has already. At a terminal, it asks
+whether all their keys are cached rows, unless you pass --owns-prefix or --yes. With --prefix, each change of
 the table invalidates all keys that begin so, as a query cache needs. It first shows what the prefix covers, and asks.
 
 See docs/adopt.md for the promise and its assumptions.`,
@@ -81,7 +82,7 @@ See docs/adopt.md for the promise and its assumptions.`,
 	flags.StringSliceVar(&asked.columns, "columns", nil, "the columns of a parent whose changes count, as TABLE.COLUMN, separated by commas (default all)")
 	flags.StringSliceVar(&asked.exclude, "exclude", nil, "columns not to compare, because your application computes their fields, separated by commas")
 	flags.StringVar(&asked.zone, "zone", "", readerZoneUsage)
-	flags.BoolVar(&asked.yes, "yes", false, yesToPrefixUsage)
+	flags.BoolVar(&asked.yes, "yes", false, yesUsage)
 	flags.StringVar(&name, "name", "", "name of the cache (default TABLE)")
 	flags.StringVar(&asked.source, "source", "", sourcesUsage)
 	flags.StringSliceVar(&asked.skipTables, "skip-tables", nil, skipTablesUsage)
@@ -211,7 +212,7 @@ func (a *addition) describeAdoption() {
 }
 
 const (
-	yesToPrefixUsage     = "do not ask before a new prefix is adopted"
+	yesUsage             = "ask nothing: accept a new prefix or format, and leave --owns-prefix as it is"
 	literalPrefixesUsage = "treat braces and other placeholders in a prefix as plain text"
 	ignoreChangesUsage   = "columns whose changes remove no key, such as a counter, separated by commas"
 	keepUsage            = "keys without a row that are not cached rows, such as 'user:next_id' or 'user:lock:*'; can be repeated, and '' drops the earlier ones"
@@ -223,13 +224,4 @@ const (
 func (a *addition) addsPrefix() bool {
 	isNew := func(prefix string) bool { return a.old == nil || !slices.Contains(a.old.Prefixes, prefix) }
 	return slices.ContainsFunc(a.spec.Prefixes, isNew)
-}
-
-// confirmPrefixes shows the plan of a cache that gets a new prefix, and asks whether to go on.
-func (a *addition) confirmPrefixes() error {
-	if !a.addsPrefix() {
-		return nil
-	}
-	a.describe()
-	return a.confirm("Remove all of these keys at each change?", a.asked.yes)
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -73,13 +72,13 @@ func (c *cli) confirmRemoval(ctx context.Context, name string, yes bool) error {
 		keys = append(keys, prefix+"*")
 	}
 	c.say("this removes all keys " + strings.Join(keys, ", ") + " that Quiesce cannot compare in full with their rows, even if they are right")
-	return c.confirm("Can your application rebuild these keys, so that they may be removed?", yes || !isTerminal(os.Stdin) || !isTerminal(c.out))
+	return c.confirm("Can your application rebuild these keys, so that they may be removed?", !c.canAsk(yes))
 }
 
 // offerRepair asks a person whether to invalidate the keys that an adoption has left unverified. --yes only confirms a plan, so it
 // deletes nothing here.
 func (c *cli) offerRepair(ctx context.Context, plan api.CachePlan, yes bool) error {
-	if !plan.LeavesOldKeys || yes || !isTerminal(os.Stdin) || !isTerminal(c.out) {
+	if !plan.LeavesOldKeys || !c.canAsk(yes) {
 		return nil
 	}
 	question := "The state of " + plan.Name + " is unknown until its present keys have expired. Invalidate them now, gradually?"

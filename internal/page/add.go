@@ -261,7 +261,7 @@ func warningsOf(p *api.CachePlan) (warnings []string) {
 // fingerprint identifies what a plan would do. It leaves out the sample, the estimates and the words of the notes, because
 // those change with the rows.
 func fingerprint(p *api.CachePlan) string {
-	decisive, _ := json.Marshal([]any{p.Name, p.Revision, p.Spec, p.Schedules, p.Fills, p.Triggers, len(warningsOf(p))}) // it was read from JSON
+	decisive, _ := json.Marshal([]any{p.Name, p.Revision, p.Spec, p.Schedules, p.Fills, p.Triggers, p.ChangedColumns, len(warningsOf(p))}) // it was read from JSON
 	return fmt.Sprintf("%x", sha256.Sum256(decisive))
 }
 

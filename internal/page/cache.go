@@ -21,7 +21,8 @@ func cache(r *reader) data {
 	}
 
 	why := r.why("cache", name)
-	if status := ask[api.Cache](r, cachePath(name), nil); status != nil && why != nil && r.permissions.cover(access.Operate, name) {
+	status := ask[api.Cache](r, cachePath(name), nil)
+	if status != nil && why != nil && r.permissions.cover(access.Operate, name) {
 		why.Next = cmp.Or(adviceOnReason[status.Reason], why.Next)
 	}
 
@@ -32,6 +33,7 @@ func cache(r *reader) data {
 	}
 	out["File"] = fileOf(r, name)
 	out["Table"] = tableName(spec)
+	out["Migrated"] = status != nil && status.Reason == api.CacheTableChanged && spec.Mode != "invalidate"
 	if history := ask[api.CacheHistory](r, cachePath(name)+"/history", nil); history != nil {
 		out["Charts"] = chartsOf(*history)
 	}

@@ -89,6 +89,9 @@ func inWordsOfThePage(plan *api.CachePlan) {
 		if note.Setting != "" {
 			plan.Notes[i].Text = joinPresent(". ", note.Fact, adviceOnSetting[note.Setting])
 		}
+		if note.Setting == "owns_prefix" && plan.Adopts { // its box has another label
+			plan.Notes[i].Text = note.Fact + `. To avoid that question, tick "Every key of these templates is a cached row" if it is true.`
+		}
 	}
 	for i, obstacle := range plan.Obstacles {
 		if advice := adviceOnObstacle[obstacle.Code]; advice != "" {

@@ -53,7 +53,7 @@ func TestApply_ResultDependsOnlyOnTheFile(t *testing.T) {
 	u.Write(t, "other.yaml", `{name: shop, services: {web: {min_ready: 1s}},
 caches: {orders: {columns: [id], ttl: 1h, no_schedule: true}, users: {key: "user:{email}", columns: [email]}}}`)
 	u.want("quiesce apply -f other.yaml --yes", 0, "no longer has cache products, service api")
-	u.want("quiesce cache add orders --dry-run", 0, "a YAML file (name: shop) declares this cache", "edit the file too")
+	u.want("quiesce cache add orders --ttl 2h --dry-run", 0, "a YAML file (name: shop) declares this cache", "its next apply undoes")
 	u.want("quiesce apply -f shop.yaml --yes", 0)
 	if again := u.Must(t, "quiesce export"); again != first {
 		t.Errorf("at first the file gave\n%s\nand after another one\n%s", first, again)

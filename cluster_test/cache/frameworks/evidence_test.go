@@ -243,9 +243,9 @@ func TestAdopt_UnreadableKeysAreInDoubtUntilTheyExpireOrAreRepaired(t *testing.T
 		return
 	}
 	w.set("declined:1", pickle(1))
-	w.want(`echo n | script -qec "`+adopt("declined")+`" /dev/null`, 0, "[y/N]")
+	w.want(`printf 'n\nn\n' | script -qec "`+adopt("declined")+`" /dev/null`, 0, "[y/N]")
 	w.set("accepted:1", pickle(1))
-	w.want(`echo y | script -qec "`+adopt("accepted")+`" /dev/null`, 0, "[y/N]", "has started")
+	w.want(`printf 'n\ny\n' | script -qec "`+adopt("accepted")+`" /dev/null`, 0, "[y/N]", "has started")
 	w.await("quiesce cache status accepted --check", 0)
 	w.awaitGone("accepted:1")
 	w.wantKept("declined:1")

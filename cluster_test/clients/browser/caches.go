@@ -151,13 +151,13 @@ func (w *world) changesAndRemovesCache(t harness.T) {
 	w.await(t, "declares this cache", "Changes", "Delay, at most")
 	w.shoot(t, "cache-declared")
 	w.press(t, "Change the cache", enter)
-	w.await(t, "The plan", "its next apply undoes")
+	w.await(t, "The plan")
 	if !must(t, w.tab, chromedp.Evaluate[bool](`document.querySelector("[name=owns_prefix]").checked`)) {
 		t.Error("the cache owns its keys, and the box is not ticked")
 	}
 	w.press(t, "Keys expire after", "1h")
 	w.press(t, "Change the cache", enter)
-	w.await(t, "This is the new plan", "ttl_ms: from none to 3600000")
+	w.await(t, "This is the new plan", "ttl_ms: from none to 3600000", "its next apply undoes")
 	w.shoot(t, "change")
 	w.press(t, "Change the cache", enter)
 	w.await(t, "The cache was changed.", "notes is in step")

@@ -32,6 +32,7 @@ func (d *checking) check(ctx context.Context) (err error) {
 		return err
 	}
 
+	migrated := d.findMigration(ctx)
 	d.planSchedule()
 	asksForWork := d.refill || d.takeOver || d.plan.Schedules || d.plan.Unschedules
 	if d.skipsIfSame && d.keepsSpec() && !asksForWork && !d.isUnfinished() {
@@ -61,9 +62,13 @@ func (d *checking) check(ctx context.Context) (err error) {
 	if err := d.noteOrphans(ctx); err != nil {
 		return err
 	}
+	d.noteOwnership()
 	d.noteExpiry()
 	d.noteChanges()
 	d.noteKeys()
+	if err := d.noteMigration(ctx, migrated); err != nil {
+		return err
+	}
 
 	d.planSchedule() // an adoption may have found values to compare
 	d.plan.Fills = d.needsFill()
@@ -158,7 +163,7 @@ func (d *checking) onlyMends() bool {
 	old.OwnsPrefix = d.spec.OwnsPrefix
 	old.Keep = d.spec.Keep
 	old.SkipTables = d.spec.SkipTables
-	return d.record.Changed != "" || len(d.record.Misfits) > 0 || len(Changes(&old, d.spec)) == 0
+	return awaitsConfirmation(d.record) || len(Changes(&old, d.spec)) == 0
 }
 
 // columnCount returns how many columns a value has, with those of embedded tables and parents.
@@ -251,7 +256,7 @@ func (d *checking) isUnfinished() bool {
 	neverFilled := d.spec.HasValues() && d.record.Compared == nil && !needed
 	fillWaits := needed && need.Fill != 0 && need.Reconciliation == 0
 	lacksTriggers := d.spec.Way == mapping.WayTrigger && (fillWaits || d.Tables.Way(d.record).Fault != "")
-	return neverFilled || lacksTriggers || d.record.Changed != "" || d.record.Inactive != "" || len(d.record.Misfits) > 0
+	return neverFilled || lacksTriggers || awaitsConfirmation(d.record) || d.record.Inactive != ""
 }
 
 // planSchedule adds or removes the usual schedule. Any other one stays.

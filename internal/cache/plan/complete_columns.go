@@ -22,6 +22,7 @@ type valueTable struct {
 	isOpen bool     // it is embedded by its name alone
 
 	isParent bool
+	field    string // that has its rows in the value; empty for the cache's own table
 }
 
 func (d *draft) valueTables() []valueTable {
@@ -34,6 +35,7 @@ func (d *draft) valueTables() []valueTable {
 	for i, e := range d.spec.Embed {
 		t := valueTable{Table: d.embedded[e.Table], prefix: e.Table + ".", cached: &d.spec.Embed[i].Columns, where: e.Where, isOpen: len(e.On) == 0}
 		t.keys = slices.Collect(maps.Keys(e.On))
+		t.field = cmp.Or(e.As, e.Table)
 		for _, former := range old.Embed {
 			if former.Table == e.Table {
 				t.former = append(t.former, former.Columns...)
@@ -45,6 +47,7 @@ func (d *draft) valueTables() []valueTable {
 	for i, p := range d.spec.Parents {
 		t := valueTable{Table: d.embedded[p.Table], prefix: p.Table + ".", cached: &d.spec.Parents[i].Columns, where: p.Where, isParent: true}
 		t.keys = slices.Collect(maps.Values(p.On))
+		t.field = p.Field()
 		for _, former := range old.Parents {
 			if former.Table == p.Table && former.Field() == p.Field() {
 				t.former = former.Columns

@@ -49,6 +49,7 @@ type Keyspace interface {
 	Survey(ctx context.Context, asked api.SurveyRequest, allDatabases bool) (api.Survey, error)
 	ExamineKeys(ctx context.Context, rule *mapping.Mapping) (all []adopt.Template, whole bool, err error)
 	FindOrphans(ctx context.Context, name string, planned *mapping.Mapping) (adopt.Orphans, error)
+	SampleRewrites(ctx context.Context, name string, spec []byte, heldType string) ([]catalog.Rewrite, error)
 	SimilarKeys(ctx context.Context, rule *mapping.Mapping, template string) string
 	ExaminePrefix(ctx context.Context, target, prefix string, within time.Duration) (adopt.Covered, error)
 	CacheUnder(prefix, target, except string) string
@@ -59,7 +60,9 @@ type Keyspace interface {
 func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest, permit func(server string) error) (api.CachePlan, error) {
 	d, err := p.declare(ctx, name, asked, permit)
 	if err == nil {
-		err = (&checking{Planner: p, draft: d}).check(ctx)
+		c := &checking{Planner: p, draft: d}
+		c.warnOfFile(ctx, asked)
+		err = c.check(ctx)
 	}
 	if o, is := errors.AsType[*obstacle](err); is {
 		d.plan.Obstacles, err = append(d.plan.Obstacles, api.CacheObstacle(*o)), nil

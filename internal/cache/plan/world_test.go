@@ -24,6 +24,7 @@ type world struct {
 	t            *testing.T
 	state        *fsm.State
 	users, posts api.Table
+	rewrites     []catalog.Rewrite
 }
 
 func column(name, kind string) api.TableColumn {
@@ -67,6 +68,10 @@ func (w *world) ExamineKeys(context.Context, *mapping.Mapping) ([]adopt.Template
 
 func (w *world) FindOrphans(context.Context, string, *mapping.Mapping) (adopt.Orphans, error) {
 	return adopt.Orphans{}, nil
+}
+
+func (w *world) SampleRewrites(context.Context, string, []byte, string) ([]catalog.Rewrite, error) {
+	return w.rewrites, nil
 }
 
 func (w *world) Inspect(ctx context.Context, name string, spec []byte) (api.MappingCheck, error) {
