@@ -13,8 +13,8 @@
 //
 // The files of f84cec7 and later releases come from nodes with a real MySQL and Redis. Each restored the backup of 48ad541,
 // got the caches that caches_test.go, adopted_test.go, shards_test.go, parents_test.go, packed_test.go, rollouts_test.go,
-// migrations_test.go, counts_test.go or past_test.go lists, and wrote its own backup. So a few tables are empty there, whose
-// rows had expired by then.
+// migrations_test.go, counts_test.go, past_test.go or stops_test.go lists, and wrote its own backup. So a few tables are
+// empty there, whose rows had expired by then.
 //
 // The state of 7249c6a6 came through another cluster of that release, which added the cache notes, so that its claim has an
 // origin. Its redis.jsonl also has the claims of a rival cluster, and values of the SDK's typed cache. EVAL sets these values,
@@ -31,6 +31,9 @@
 //
 // The snapshots and the logs of a12df790 each have the rollouts of past_test.go, which know the past of their services, and its four
 // caches. Its redis.jsonl has the same typed values again. Their headers have no time, and the large ones have the id of their fill.
+//
+// The snapshots and the logs of 529e82a8 each have the rollouts of stops_test.go, which remember what they have stopped, and its eight
+// caches, of which one waits because its table has changed. Its redis.jsonl has the same typed values, and one over a large value.
 //
 // These files are never made anew: a test that fails on them has found a break. A later release adds its own folder.
 // To record its surface.txt:

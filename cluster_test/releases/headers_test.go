@@ -12,10 +12,12 @@ import (
 )
 
 // The SDKs of these releases filled the keys large:1 and large_outer:1 twice, and the recordings have each first value under former:KEY.
-// Both fills have the same type. Those of d2ee4c14 differ only in the number of their headers, and those of a12df790 have ids too.
+// Both fills have the same type. Those of d2ee4c14 differ only in the number of their headers, and the later ones have ids too.
 func TestInMemory_TellsTheFillsOfAReleaseApartByTheirHeaders(t *testing.T) {
 	t.Parallel()
-	for _, recorded := range []string{"d2ee4c14/large", "d2ee4c14/large_outer", "a12df790/large", "a12df790/large_outer"} {
+	for _, recorded := range []string{
+		"d2ee4c14/large", "d2ee4c14/large_outer", "a12df790/large", "a12df790/large_outer", "529e82a8/large", "529e82a8/large_outer",
+	} {
 		t.Run(recorded, func(t *testing.T) {
 			t.Parallel()
 			commit, name, _ := strings.Cut(recorded, "/")

@@ -37,8 +37,8 @@ var kindsOfCaches = map[string]string{
 // quietRow is a row that nothing changes. Its key in a cache that readers fill shows that the cache was not emptied.
 const quietRow = 100
 
-// formerRelease is the release before harness.LastRelease. Its nodes know level 9, which is too little to work beside them.
-const formerRelease = "d2ee4c14"
+// formerRelease is the release before harness.LastRelease. Its nodes know level 10, which is too little to work beside them.
+const formerRelease = "a12df790"
 
 func TestUpgrade_GoesForthAndBackUnderLoad(t *testing.T) {
 	tier.Full(t)
@@ -146,7 +146,7 @@ func TestUpgrade_LeaderWaitsForAMemberThatIsOlderThanTheLastRelease(t *testing.T
 		}
 
 		problem := answer.Problem()
-		advises := strings.Contains(problem.Detail, old.ID) && strings.Contains(problem.Detail, "a12df790")
+		advises := strings.Contains(problem.Detail, old.ID) && strings.Contains(problem.Detail, harness.LastRelease)
 		if problem.Code != api.CodeOlderVersion || !advises {
 			return fmt.Errorf("got %d %s", answer.Status, answer.Body)
 		}

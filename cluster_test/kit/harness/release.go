@@ -18,10 +18,10 @@ import (
 )
 
 // LastRelease is the newest release, to which a cluster must be able to go back.
-const LastRelease = "a12df790"
+const LastRelease = "529e82a8"
 
 // LastReleaseStaff is the folder in which that release has the test application of cluster_test/clients/libraries/staff.
-const LastReleaseStaff = "cluster_test/libraries/staff"
+const LastReleaseStaff = "cluster_test/clients/libraries/staff"
 
 // commitFile is the file in a checkout that has the full id of its commit.
 const commitFile = ".commit"
