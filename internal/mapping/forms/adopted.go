@@ -172,10 +172,11 @@ func compareAbsent(cell mapping.Cell) outcome {
 
 // isZero reports whether a text is what a model without pointers has for NULL.
 func isZero(text string) bool {
-	isEmpty := text == "null" || text == "[]" || text == "{}"
 	isZeroTime := strings.HasPrefix(text, "0001-01-01") || strings.HasPrefix(text, "0000-00-00")
-	return slices.Contains(zeroValues, text) || sameDecimal(text, "0") || isEmpty || isZeroTime
+	return slices.Contains(zeroValues, text) || sameDecimal(text, "0") || isEmptyDocument(text) || isZeroTime
 }
+
+func isEmptyDocument(text string) bool { return text == "null" || text == "[]" || text == "{}" }
 
 func (r Rules) compareMember(c mapping.Column, spec mapping.ColumnSpec, cell mapping.Cell, v value) outcome {
 	plain := r.sameMember(c, spec, cell, v)
@@ -194,7 +195,9 @@ func (r Rules) compareMember(c mapping.Column, spec mapping.ColumnSpec, cell map
 		return memberEqual
 	case plain.why != "", v.kind == composite && strings.Contains(v.text, phpUnread):
 		return memberUnread
-	case (cell.Null || v.kind == null || isTime(c)) && isZero(stored) && isZero(v.text):
+	case (cell.Null || isTime(c)) && isZero(stored) && isZero(v.text):
+		return memberFits
+	case v.kind == null && isEmptyDocument(stored): // models decode it into a list or a map that is nil
 		return memberFits
 	case v.kind == null:
 		return memberDiffers
