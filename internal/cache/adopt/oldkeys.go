@@ -26,6 +26,7 @@ type expiryScan struct {
 	cursor       uint64
 	longestMs    int64
 	hasPermanent bool
+	finder       *OrphanFinder // nil until a key has to be looked up
 }
 
 // scanExpiries goes on with the scan for a while.
@@ -38,7 +39,9 @@ func (s *Scout) scanExpiries(ctx context.Context, target *rediscache.Target, m f
 
 	var failed error
 	take := func(keys []string) bool {
-		failed = x.add(ctx, target, rule, slices.DeleteFunc(slices.Clone(keys), isVerifiable))
+		if keys, failed = s.withoutOtherData(ctx, target, rule, x, slices.DeleteFunc(slices.Clone(keys), isVerifiable)); failed == nil {
+			failed = x.add(ctx, target, rule, keys)
+		}
 		return failed == nil && !x.hasPermanent
 	}
 	cursor, ended, err := scan(ctx, target, commonPattern(spec.TemplatePatterns()), x.cursor, time.Now().Add(sliceFor), take)
@@ -55,6 +58,32 @@ func (s *Scout) scanExpiries(ctx context.Context, target *rediscache.Target, m f
 	default:
 		x.cursor = cursor
 	}
+}
+
+// withoutOtherData leaves out the keys that are under keep and have no row, such as a counter. A pattern can cover a whole template, so
+// any other key under keep is a cached row, and may be stale.
+func (s *Scout) withoutOtherData(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, x *expiryScan,
+	keys []string,
+) (_ []string, err error) {
+	spec := rule.Spec()
+	kept := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !spec.Keeps(key) })
+	if len(kept) == 0 || s.rows.Servers[spec.Source] == nil {
+		return keys, nil
+	}
+	if x.finder == nil {
+		if x.finder, err = NewOrphanFinder(ctx, s.rows, target, rule); err != nil {
+			return nil, err
+		}
+	}
+
+	for batch := range slices.Chunk(kept, OrphanBatchMax) {
+		others, _, err := x.finder.withoutRow(ctx, batch)
+		if err != nil {
+			return nil, err
+		}
+		keys = slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(others, key) })
+	}
+	return keys, nil
 }
 
 // add notes the expiries of some keys. It reads a value only if its key outlasts all earlier ones.
