@@ -107,6 +107,7 @@ type Reconciliation struct {
 	Shards        string          `cbor:"37,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
 	Decided       OrphanCounts    `cbor:"38,keyasint,omitempty" json:",omitzero"`
 	Recheck       bool            `cbor:"39,keyasint,omitempty" json:",omitempty"` // see StartReconciliation
+	Listed        []byte          `cbor:"40,keyasint,omitempty" json:",omitempty"` // of its last AskForApproval, until it ends
 
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }

@@ -293,6 +293,7 @@ func (s *cachesync) endReconciliation(id uint64, to ReconciliationState, reason 
 		return refuse(CodeReconciliationEnded, "this reconciliation is not running")
 	}
 	p.State, p.Reason, p.ApprovalFor, p.FinishedAt, p.Index = to, text.Clip(reason, ErrorBytesMax), "", s.counters.Now, s.nextRevision()
+	p.Listed = nil
 	s.reconciliations.set(id, p)
 	s.settleNeed(p)
 	s.thinHistory(p.Mapping)
@@ -322,6 +323,9 @@ type AskForApproval struct {
 	ID          uint64      `cbor:"1,keyasint"`
 	ApprovalFor ApprovalFor `cbor:"2,keyasint"`
 	Reason      string      `cbor:"3,keyasint"`
+
+	// Listed has a digest of each orphan key that the question is about, so that a later leader knows what an approval covers.
+	Listed []byte `cbor:"4,keyasint,omitempty" json:",omitempty"`
 }
 
 func (AskForApproval) kind() Kind { return kindAskForApproval }
@@ -334,6 +338,11 @@ func (c AskForApproval) apply(s *cachesync) Result {
 	if c.ApprovalFor != ApproveCap && c.ApprovalFor != ApproveOrphans {
 		return refuse(CodeInvalid, "a reconciliation asks for approval at its cap or for orphan keys")
 	}
+	if len(c.Listed) > ListedKeysMax*KeyDigestBytes || len(c.Listed)%KeyDigestBytes != 0 {
+		return refuse(CodeInvalid, "list of keys out of bounds")
+	}
+
+	p.Listed = c.Listed
 	p.State, p.ApprovalFor, p.Reason, p.Index = ReconciliationAwaitingApproval, c.ApprovalFor, text.Clip(c.Reason, ErrorBytesMax), s.nextRevision()
 	s.reconciliations.set(p.ID, p)
 	return Result{Reconciliation: &ReconciliationResult{ID: p.ID, State: p.State}}

@@ -75,3 +75,10 @@ func (c CaptureChanges) reduced() Command {
 	}
 	return c
 }
+
+func (c AskForApproval) level() int { return levelIf(len(c.Listed) > 0) }
+
+func (c AskForApproval) reduced() Command {
+	c.Listed = nil
+	return c
+}

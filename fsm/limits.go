@@ -115,6 +115,9 @@ const (
 	SampleBytesMax            = 512
 	MemberBytesMax            = 256 // of the member that differs
 	RepairsBatchMax           = 1_000
+
+	ListedKeysMax  = 10_000 // keys of a question whose digests a reconciliation keeps
+	KeyDigestBytes = 8
 )
 
 // capacity has the limits of tables that would take long to fill, so that tests can lower them. Every replica must have

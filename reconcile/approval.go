@@ -2,7 +2,9 @@ package reconcile
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -12,14 +14,50 @@ import (
 
 // This file says which keys without a row an approval covers. After an approval, the scan begins again, and checks each key once more.
 //
-// A person's approval covers only the keys that the question has listed. The leader keeps that list in memory. A later leader knows only
-// the examples in the record, so it asks again about the other keys. The leader's own approval has the largest limit, and covers only
-// the values that Quiesce has written.
+// A person's approval covers only the keys that the question has listed. The leader keeps that list in memory, and logs it with the
+// question unless it is too long. Without it, a later leader knows only the examples in the record, and asks again about the other keys.
+// The leader's own approval has the largest limit, and covers only the values that Quiesce has written.
 
 // listing has the keys of a question.
 type listing struct {
-	keys       tupleSet
-	isComplete bool // it has every key that the question has counted
+	digests    tupleSet
+	isComplete bool // it has every key that the question has found
+}
+
+func (l *listing) add(key string) { l.digests.add(keyDigest(key)) }
+
+func (l *listing) has(key string) bool { return l.digests.has(keyDigest(key)) }
+
+// keyDigest is stored, so it must never change.
+func keyDigest(key string) string {
+	sum := sha256.Sum256([]byte(key))
+	return string(sum[:fsm.KeyDigestBytes])
+}
+
+// digestsOf returns some keys in the form of fsm.AskForApproval.Listed.
+func digestsOf(keys []string) (listed []byte) {
+	for _, key := range keys {
+		listed = append(listed, keyDigest(key)...)
+	}
+	return listed
+}
+
+// loggedListing returns what a record tells about the keys of its last question.
+func loggedListing(record fsm.Reconciliation) *listing {
+	l := &listing{isComplete: len(record.Listed) > 0}
+	if l.isComplete {
+		for digest := range slices.Chunk(record.Listed, fsm.KeyDigestBytes) {
+			l.digests.add(string(digest))
+		}
+		return l
+	}
+
+	for _, example := range record.Samples {
+		if example.Class == spot.ClassOrphan {
+			l.add(example.Key)
+		}
+	}
+	return l
 }
 
 // approval is what the present scan may delete.
@@ -31,15 +69,8 @@ type approval struct {
 
 func (p *reconciliation) presentApproval() approval {
 	a := approval{isLeaders: p.logged.Removals == fsm.TokenMax, listed: p.memory.listing.Load(), left: p.logged.Removals - p.logged.Keys.Removed}
-	if a.listed != nil {
-		return a
-	}
-
-	a.listed = &listing{}
-	for _, example := range p.logged.Samples {
-		if example.Class == spot.ClassOrphan {
-			a.listed.keys.add(example.Key)
-		}
+	if a.listed == nil {
+		a.listed = loggedListing(p.logged)
 	}
 	return a
 }
@@ -49,7 +80,7 @@ func (a *approval) spend(key string, isOwn bool) bool {
 	if a.isLeaders {
 		return isOwn
 	}
-	if a.left == 0 || !a.listed.keys.has(key) {
+	if a.left == 0 || !a.listed.has(key) {
 		return false
 	}
 	a.left--
@@ -58,7 +89,7 @@ func (a *approval) spend(key string, isOwn bool) bool {
 
 // isNewcomer reports whether a key has appeared after the question. It cannot have missed a change then, so nobody is asked about it.
 // Otherwise visitors who keep creating keys would cause one question after another.
-func (a *approval) isNewcomer(key string) bool { return a.listed.isComplete && !a.listed.keys.has(key) }
+func (a *approval) isNewcomer(key string) bool { return a.listed.isComplete && !a.listed.has(key) }
 
 // needsNoPerson reports whether the leader approves the removal of the values that it has written itself. It does so if ordinary writes
 // have deleted their rows, or if only a few deletions were missed and explain all the keys.

@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -304,16 +305,33 @@ func TestKeys_RemovesAsManyAsWereApproved(t *testing.T) {
 	}
 }
 
+// logAtFloor is the log of a cluster whose upgrade is not finished.
+type logAtFloor struct{ leader.Log }
+
+func (l logAtFloor) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error) {
+	var reduced []fsm.Op
+	for _, op := range ops {
+		reduced = append(reduced, op.For(fsm.LevelMin))
+	}
+	return l.Log.Propose(ctx, reduced...)
+}
+
 func TestKeys_ApprovalCoversOnlyTheListedKeys(t *testing.T) {
 	t.Parallel()
 	const rows, planted, gone = 500, fsm.SamplesMax + 50, 5
-	for name, changesLeader := range map[string]bool{"the same leader": false, "another leader": true} {
+	for name, c := range map[string]struct{ changesLeader, awaitsUpgrade bool }{
+		"the same leader": {}, "another leader": {changesLeader: true}, "another leader during an upgrade": {true, true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w, _ := newKeyWorld(t, rows, nil)
 			listed := w.plantKeys(planted)
 			reconciliation := w.startKeys(fsm.ReconciliationRewrite, 0)
-			resign := w.lead(w.task(nil))
+			resign := w.lead(w.task(func(parts *Parts) {
+				if c.awaitsUpgrade {
+					parts.Log = logAtFloor{parts.Log}
+				}
+			}))
 			defer func() { resign() }()
 			question := func() fsm.Reconciliation {
 				return w.until(reconciliation, "a question", func(p fsm.Reconciliation) bool { return p.State == fsm.ReconciliationAwaitingApproval })
@@ -327,9 +345,11 @@ func TestKeys_ApprovalCoversOnlyTheListedKeys(t *testing.T) {
 				w.cache.do("SET", key, "17")
 			}
 			wantLeft := 0
-			if changesLeader {
+			if c.changesLeader {
 				resign()
 				resign = w.lead(w.task(nil))
+			}
+			if c.awaitsUpgrade {
 				isExample := func(key string) bool {
 					return slices.ContainsFunc(examples, func(d fsm.Difference) bool { return d.Key == key })
 				}
@@ -477,7 +497,7 @@ func TestKeys_CountsAreExactAcrossLeadersAndLostAnswers(t *testing.T) {
 		t.Fatalf("seed %d, %d leaders, %d lost: %s %q %+v, want %+v", seed, leaders, lost, p.State, p.Reason, p.Keys, want)
 	}
 	before := w.tokens()
-	w.log.Must(t, fsm.ApproveReconciliation{ID: reconciliation, Limit: fsm.TokenMax}) // only a leader's own approval outlasts it in full
+	w.log.Must(t, fsm.ApproveReconciliation{ID: reconciliation}) // one is enough, although many leaders have shared both scans
 	p = round()
 	if given := w.tokens() - before; p.State != fsm.ReconciliationDone || p.Keys.Removed != planted || p.Keys.Orphan != planted || w.log.pending() != planted || given < planted {
 		t.Errorf("seed %d: %s %q %+v, %d events, %d tokens", seed, p.State, p.Reason, p.Keys, w.log.pending(), given)

@@ -7,7 +7,9 @@ import (
 // AwaitingUpgrade returns what is different while an upgrade is not finished. Add a sentence here when something in the background
 // begins to depend on a new command or field.
 func AwaitingUpgrade() []string {
-	return nil
+	return []string{
+		"After a change of the leader, an approval deletes only the examples of its question, and the repair asks again about the other keys.",
+	}
 }
 
 // Upgrade returns a cause if an upgrade is not finished.
