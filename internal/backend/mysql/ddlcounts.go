@@ -13,7 +13,7 @@ import (
 type ddlCounts map[string]string
 
 // replacingDDL has the server's counters of all statements that can empty a table, or put another one in its place.
-var replacingDDL = []string{"Com_truncate", "Com_create_table", "Com_alter_table", "Com_rename_table", "Com_drop_table", "Com_drop_db"}
+var replacingDDL = []string{"Com_truncate", "Com_create_table", "Com_alter_table", "Com_rename_table", "Com_drop_table", "Com_create_db", "Com_drop_db"}
 
 var mayReplace = regexp.MustCompile(`(?i)\b(truncate|create|alter|rename|drop)\b`)
 
@@ -22,12 +22,20 @@ func (s Storage) KeepsOutboxOf(earlier Storage) bool {
 	return earlier.before != nil && maps.Equal(earlier.before, s.after)
 }
 
+// status returns some of the server's status variables by name, or nil unless it has them all.
+func (o *OutboxSource) status(ctx context.Context, names []string) (map[string]string, error) {
+	values := map[string]string{}
+	question := "SHOW GLOBAL STATUS WHERE Variable_name IN ('" + strings.Join(names, "', '") + "')"
+	err := o.source.each(ctx, question, nil, func(cell map[string]string) { values[cell["variable_name"]] = cell["value"] })
+	if err != nil || len(values) < len(names) {
+		return nil, err
+	}
+	return values, nil
+}
+
 // countDDL returns nil if the server does not tell.
 func (o *OutboxSource) countDDL(ctx context.Context) (counts ddlCounts, err error) {
-	counts = ddlCounts{}
-	question := "SHOW GLOBAL STATUS WHERE Variable_name IN ('" + strings.Join(replacingDDL, "', '") + "')"
-	err = o.source.each(ctx, question, nil, func(cell map[string]string) { counts[cell["variable_name"]] = cell["value"] })
-	if err != nil || len(counts) < len(replacingDDL) {
+	if counts, err = o.status(ctx, replacingDDL); counts == nil {
 		return nil, err
 	}
 

@@ -25,7 +25,7 @@ type Storage struct {
 
 // tableIDs has one kind of id for the tables and partitions of a database.
 type tableIDs struct {
-	byName  map[string]string
+	byTable map[string][]string      // by the name that the server lists; a table has one id for each partition
 	pattern func(name string) string // returns a regular expression for a name as the server lists it
 }
 
@@ -44,12 +44,10 @@ func (o *OutboxSource) Storage(ctx context.Context) (Storage, error) {
 	if out.before, err = o.countEndedDDL(ctx); err != nil {
 		return out, err
 	}
-	tables := "INNODB_SYS_TABLES"
 	if id.Flavour != flavourMariaDB {
-		tables = "INNODB_TABLES"
 		out.files = o.readFiles(ctx)
 	}
-	if out.ids, err = o.readIDs(ctx, "TABLE_ID", tables, filePattern); err != nil {
+	if out.ids, err = o.readTables(ctx, id); err != nil {
 		return out, err
 	}
 	out.after, err = o.countDDL(ctx)
@@ -58,21 +56,35 @@ func (o *OutboxSource) Storage(ctx context.Context) (Storage, error) {
 
 func serverOf(id Identity) string { return fmt.Sprint(id.UUID, "/", id.ServerID) }
 
-// IsCurrent reports whether some tables certainly still have the ids of a reading. Unlike another reading, it waits for no lock.
-// It can only tell on MySQL, and only for tables that have files of their own, which are replaced together with the ids.
+// IsCurrent reports whether some tables certainly still have the ids of a reading. It is cheaper than another reading, and waits for no lock.
+// On MySQL, it can only tell for tables that have files of their own, which are replaced together with the ids.
 func (o *OutboxSource) IsCurrent(ctx context.Context, reading Storage, tables []string) bool {
-	if len(reading.files.byName) == 0 {
-		return false
-	}
-	if id, err := o.source.Identity(ctx); err != nil || serverOf(id) != reading.Server {
+	id, err := o.source.Identity(ctx)
+	if err != nil || serverOf(id) != reading.Server || reading.Grant != "" {
 		return false
 	}
 
-	files := o.readFiles(ctx)
-	return !slices.ContainsFunc(tables, func(table string) bool {
-		id := files.of(table)
-		return id == "" || id != reading.files.of(table)
-	})
+	var former, present tableIDs
+	if id.Flavour == flavourMariaDB {
+		former = reading.ids
+		present, err = o.readTables(ctx, id)
+	} else {
+		former, present = reading.files, o.readFiles(ctx)
+	}
+
+	mayDiffer := func(table string) bool {
+		sharesFile := former.of(table) == "" && reading.Of(table) != ""
+		return sharesFile || present.of(table) != former.of(table)
+	}
+	return err == nil && !slices.ContainsFunc(tables, mayDiffer)
+}
+
+func (o *OutboxSource) readTables(ctx context.Context, id Identity) (tableIDs, error) {
+	view := "INNODB_TABLES"
+	if id.Flavour == flavourMariaDB {
+		view = "INNODB_SYS_TABLES"
+	}
+	return o.readIDs(ctx, "TABLE_ID", view, filePattern)
 }
 
 // readFiles returns no ids after an error, because the reading of the tables' ids does without them.
@@ -85,60 +97,44 @@ func (o *OutboxSource) readFiles(ctx context.Context) tableIDs {
 }
 
 func (o *OutboxSource) readIDs(ctx context.Context, column, view string, pattern func(string) string) (tableIDs, error) {
-	ids := tableIDs{byName: map[string]string{}, pattern: pattern}
+	ids := tableIDs{byTable: map[string][]string{}, pattern: pattern}
 	question := "SELECT NAME AS name, " + column + " AS id FROM information_schema." + view + " WHERE NAME REGEXP ?"
-	return ids, o.source.each(ctx, question, []any{"^" + pattern(o.source.database) + "/"}, func(cell map[string]string) { ids.byName[cell["name"]] = cell["id"] })
-}
-
-// Truncations returns how many TRUNCATE statements the server has begun since its start, or "" if it does not tell. Unlike
-// [OutboxSource.Storage], it opens no table, so it is quick and waits for no lock.
-func (o *OutboxSource) Truncations(ctx context.Context) (count string, err error) {
-	err = o.source.each(ctx, "SHOW GLOBAL STATUS LIKE 'Com_truncate'", nil, func(cell map[string]string) { count = cell["value"] })
-	return count, err
-}
-
-// mayTruncate matches each TRUNCATE statement, also after a comment, but not a call of the function with that name.
-var mayTruncate = regexp.MustCompile("(?i)truncate[\\s`\"/*#-]")
-
-// isTruncate matches only such statements.
-var isTruncate = regexp.MustCompile(`(?is)^\s*(/\*.*?\*/\s*)?truncate\b`)
-
-// Truncating reports whether a TRUNCATE may be running, and how many certainly still wait for their table's lock. Without PROCESS,
-// the account sees only its own sessions.
-func (o *OutboxSource) Truncating(ctx context.Context) (mayRun bool, waiting int, err error) {
-	const question = "SELECT INFO AS statement, STATE AS state FROM information_schema.PROCESSLIST WHERE INFO LIKE '%truncate%'"
-	err = o.source.eachVia(ctx, o.source.pool, question, nil, func(cell map[string]string) {
-		mayRun = mayRun || mayTruncate.MatchString(cell["statement"])
-		if cell["state"] == "Waiting for table metadata lock" && isTruncate.MatchString(cell["statement"]) {
-			waiting++
-		}
+	return ids, o.source.each(ctx, question, []any{"^" + pattern(o.source.database) + "/"}, func(cell map[string]string) {
+		_, table, _ := strings.Cut(cell["name"], "/")
+		table, _, _ = strings.Cut(table, "#p#") // MySQL's mark of a partition
+		table, _, _ = strings.Cut(table, "#P#") // MariaDB's
+		ids.byTable[table] = append(ids.byTable[table], cell["id"])
 	})
-	return mayRun, waiting, err
 }
 
 // Of returns the ids of a table as one text, or "" if they are not known.
 func (s Storage) Of(table string) string { return s.ids.of(table) }
 
 func (t tableIDs) of(table string) string {
-	if len(t.byName) == 0 {
+	if len(t.byTable) == 0 {
 		return ""
 	}
 
-	var exact, folded []string
-	pattern := "/" + t.pattern(table) + "(#[pP]#.*)?$"
-	same, similar := regexp.MustCompile(pattern), regexp.MustCompile("(?i)"+pattern)
-	for name, id := range t.byName {
-		if same.MatchString(name) {
-			exact = append(exact, id)
-		} else if similar.MatchString(name) {
-			folded = append(folded, id)
+	// Most names are listed as they are. That spares hundreds of caches a search each.
+	pattern := t.pattern(table)
+	ids, isListed := t.byTable[table]
+	if !isListed || pattern != table {
+		ids = t.matching(pattern)
+	}
+	if len(ids) == 0 {
+		ids = t.matching("(?i)" + pattern) // the server has its names in lower case
+	}
+	return strings.Join(slices.Sorted(slices.Values(ids)), " ")
+}
+
+func (t tableIDs) matching(pattern string) (found []string) {
+	name := regexp.MustCompile("^" + pattern + "$")
+	for table, ids := range t.byTable {
+		if name.MatchString(table) {
+			found = append(found, ids...)
 		}
 	}
-	if len(exact) == 0 {
-		exact = folded // the server has its names in lower case
-	}
-	slices.Sort(exact)
-	return strings.Join(exact, " ")
+	return found
 }
 
 // filePattern returns a regular expression for a name in the server's encoding for files. It abbreviates many letters

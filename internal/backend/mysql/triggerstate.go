@@ -31,6 +31,18 @@ func (s *Source) triggers(ctx context.Context, mapping string) (map[string]store
 		})
 }
 
+// TriggerVersions returns a line of [TriggerState].Created for each of Quiesce's triggers in the database.
+func (o *OutboxSource) TriggerVersions(ctx context.Context) (map[string]bool, error) {
+	const question = `SELECT TRIGGER_NAME AS name, CREATED AS created FROM information_schema.TRIGGERS
+		WHERE EVENT_OBJECT_SCHEMA = ? AND LEFT(TRIGGER_NAME, ?) = ?`
+	versions := map[string]bool{}
+	return versions, o.source.each(ctx, question, []any{o.source.database, len(triggerPrefix), triggerPrefix}, func(cell map[string]string) {
+		versions[triggerVersion(cell["name"], cell["created"])] = true
+	})
+}
+
+func triggerVersion(name, created string) string { return name + " " + created + "\n" }
+
 // same reports whether a stored trigger is the wanted one.
 func (s *Source) same(ctx context.Context, have storedTrigger, want Trigger) bool {
 	bodyFits := withShortTexts(have.Body) == withShortTexts(want.Body)
@@ -42,7 +54,7 @@ type TriggerState struct {
 	InPlace   int    // of three, on the mapping's table
 	Elsewhere string // another table with some of them, because the two tables were swapped
 	Outdated  string // what they miss although all three are in place
-	Created   string // changes when one of them is created anew
+	Created   string // has a line for each of them, which changes when it is created anew
 
 	Unseen   bool   // the account may not see triggers of the table
 	Grant    string // what the account needs to see all that matters; empty if it does
@@ -88,7 +100,7 @@ func (o *OutboxSource) Triggers(ctx context.Context, spec TriggerSpec) (state Tr
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		state.Created += name + " " + found[name].created + "\n"
+		state.Created += triggerVersion(name, found[name].created)
 	}
 
 	grant := strings.Join(a.lacks(seeTriggers...), "; ")

@@ -47,8 +47,9 @@ type checkedTriggers interface {
 	Triggers(ctx context.Context, spec mysql.TriggerSpec) (mysql.TriggerState, error)
 	Storage(ctx context.Context) (mysql.Storage, error)
 	IsCurrent(ctx context.Context, reading mysql.Storage, tables []string) bool
-	Truncations(ctx context.Context) (count string, err error)
-	Truncating(ctx context.Context) (mayRun bool, waiting int, err error)
+	BegunDDL(ctx context.Context) (begun mysql.DDLCount, since time.Time, err error)
+	RunningDDL(ctx context.Context) (possible, certain mysql.DDLCount, err error)
+	TriggerVersions(ctx context.Context) (map[string]bool, error)
 }
 
 type fingerprinted interface {
@@ -60,7 +61,7 @@ type fingerprinted interface {
 // stops the mapping, and the record then says what to do. It also checks how changes arrive: see [health.Way].
 type TableChecks struct {
 	Capture Capture // set before the first use; nil: no source has a binlog account
-	// Progress gets a signal, if it has room, when a look for truncated tables has ended. It is set before the first use.
+	// Progress gets a signal, if it has room, when a look for DDL has ended. It is set before the first use.
 	Progress chan<- struct{}
 
 	sources  map[string]checkedTable
@@ -76,7 +77,7 @@ type TableChecks struct {
 	seen    map[string]sighting       // by mapping, in this term
 	storage map[string]storageReading // by source
 
-	truncations map[string]*truncations // by source with an outbox account; mu guards their fields
+	ddlLooks map[string]*ddlLooks // by source with an outbox account; mu guards their fields
 
 	renamed sync.Map // mapping -> the last result of mapping.Spec.RenamedColumn
 }
@@ -85,13 +86,13 @@ type TableChecks struct {
 func NewTableChecks(servers Servers, log leader.Log, logger *slog.Logger) *TableChecks {
 	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, shards: servers.Sources, log: log, logger: logger,
 		looked: map[string]time.Time{}, seen: map[string]sighting{}, storage: map[string]storageReading{}, nudged: make(chan struct{}, 1),
-		truncations: map[string]*truncations{}}
+		ddlLooks: map[string]*ddlLooks{}}
 	for name, s := range servers.Sources {
 		c.sources[name] = s
 	}
 	for name, s := range servers.Outboxes {
 		c.outboxes[name] = s
-		c.truncations[name] = &truncations{asked: make(chan struct{}, 1)}
+		c.ddlLooks[name] = &ddlLooks{asked: make(chan struct{}, 1)}
 	}
 	return c
 }
@@ -113,8 +114,8 @@ func (c *TableChecks) Run(ctx context.Context) error {
 			leader.Every(ctx, every, nil, c.Round)
 		}
 	})
-	for source := range c.truncations {
-		running.Go(func() { c.serveTruncationLooks(ctx, source) })
+	for source := range c.ddlLooks {
+		running.Go(func() { c.serveDDLLooks(ctx, source) })
 	}
 	leader.Every(ctx, tablesListedEvery, c.nudged, func(ctx context.Context) { c.round(ctx, c.urgent) })
 	return nil
@@ -136,7 +137,7 @@ func (c *TableChecks) urgent(m fsm.Mapping) bool {
 	unchecked := seen.Checked != seen.tried
 	inDoubt := m.Changed != "" || m.Inactive != "" || seen.Fault != "" || unchecked
 	retryDue := time.Since(seen.tried) >= tempo.Of(tablesCheckedAgain)
-	return seen.wanted || seen.index != m.Index || c.truncations[m.Source].outdates(m.Name, seen) || (inDoubt && retryDue)
+	return seen.wanted || seen.index != m.Index || c.ddlLooks[m.Source].outdates(m.Name, seen) || (inDoubt && retryDue)
 }
 
 func (c *TableChecks) round(ctx context.Context, due func(fsm.Mapping) bool) {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
@@ -33,11 +34,18 @@ func (w *tableWorld) Triggers(context.Context, mysql.TriggerSpec) (mysql.Trigger
 	return w.triggers, nil
 }
 
-func (*tableWorld) Storage(context.Context) (mysql.Storage, error)          { return mysql.Storage{}, nil }
-func (*tableWorld) IsCurrent(context.Context, mysql.Storage, []string) bool { return false }
-func (*tableWorld) Truncations(context.Context) (string, error)             { return "0", nil }
-func (*tableWorld) Truncating(context.Context) (bool, int, error)           { return false, 0, nil }
-func (*tableWorld) Fingerprint(context.Context) (string, error)             { return "", nil }
+func (*tableWorld) BegunDDL(context.Context) (begun mysql.DDLCount, since time.Time, err error) {
+	return begun, since, nil
+}
+
+func (*tableWorld) RunningDDL(context.Context) (possible, certain mysql.DDLCount, err error) {
+	return possible, certain, nil
+}
+
+func (*tableWorld) Storage(context.Context) (mysql.Storage, error)           { return mysql.Storage{}, nil }
+func (*tableWorld) IsCurrent(context.Context, mysql.Storage, []string) bool  { return false }
+func (*tableWorld) TriggerVersions(context.Context) (map[string]bool, error) { return nil, nil }
+func (*tableWorld) Fingerprint(context.Context) (string, error)              { return "", nil }
 
 func TestTableChecks_SayOnceThatTriggersAreLostAndReconcileWhatWasMissed(t *testing.T) {
 	t.Parallel()

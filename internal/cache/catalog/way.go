@@ -35,15 +35,16 @@ type sighting struct {
 	wanted   bool      // a caller gave up before its check had ended
 	origin   string    // the log does not keep it while a member is of an older release
 	ids      origin    // as its last complete check has read them, without the triggers
+	triggers string    // as that check has read them: see mysql.TriggerState.Created
 }
 
 // Way returns a mapping's way. It may be called within Log.View.
 func (c *TableChecks) Way(m fsm.Mapping) health.Way {
 	c.mu.Lock()
-	seen, looks := c.seen[m.Name], c.truncations[m.Source]
+	seen, looks := c.seen[m.Name], c.ddlLooks[m.Source]
 	isOutdated := looks.outdates(m.Name, seen)
 	if looks != nil {
-		seen.Truncations = looks.last
+		seen.DDLLook = looks.last
 	}
 	c.mu.Unlock()
 
@@ -97,13 +98,14 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 	if err == nil {
 		now.Checked = began
 		now.ids = origin{server: found.server, table: found.table, outbox: found.outbox}
+		now.triggers, found.triggerVersions = found.triggerVersions, ""
 		now.origin, err = c.conclude(ctx, record, before, now.Way, found)
 	}
 
 	if err != nil {
 		now.Way, now.origin = health.Way{}, before.origin
 		if before.index == now.index {
-			now.Way, now.ids = before.Way, before.ids
+			now.Way, now.ids, now.triggers = before.Way, before.ids, before.triggers
 		}
 		now.Doubt, now.Next = "its table could not be checked: "+PublicReason(err), "quiesce mapping check "+name
 	}
@@ -123,7 +125,11 @@ func (c *TableChecks) check(caller context.Context, name string, began time.Time
 
 // origin identifies a table, its triggers and the outbox table. A part is empty if it could not be seen. The record has the last part in a
 // field of its own, because earlier releases compare the others as a text.
-type origin struct{ server, table, triggers, outbox string }
+type origin struct {
+	server, table, triggers, outbox string
+
+	triggerVersions string // what triggers is the digest of; only a sighting keeps it
+}
 
 const outboxTable = "quiesce_outbox"
 
@@ -191,7 +197,7 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, columns [
 	}
 
 	found = originOf(storage, spec)
-	found.triggers = digest(triggers.Created)
+	found.triggers, found.triggerVersions = digest(triggers.Created), triggers.Created
 	if spec.Way == "" && (triggers.InPlace > 0 || triggers.Elsewhere != "") {
 		way.Name = api.WayTrigger
 	}

@@ -23,7 +23,7 @@ const (
 // Every barrier takes the same steps, in this order:
 //
 //  1. Both servers have answered, so that whatever they have lost is logged as a need or as events.
-//  2. Each source has been read up to the barrier's mark. Without the binary log, it was also searched for truncated tables.
+//  2. Each source has been read up to the barrier's mark. Without the binary log, it was also searched for DDL, which fires no trigger.
 //  3. The children of changed parents are known, and transactions with prepared events have ended.
 //  4. All events that existed after these steps are delivered.
 //
@@ -94,7 +94,7 @@ func (t *Task) follow(f *Facts, b *barrier, obstacle *finding) *finding {
 
 // unlogged returns why a change from before the barrier may not be an event yet.
 func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
-	unseen := t.truncationUnseen(f, b) // first, so that its look runs beside the readings
+	unseen := t.ddlUnseen(f, b) // first, so that its look runs beside the readings
 	for i := range b.marks {
 		if unread := t.unread(f, b, &b.marks[i]); unread != nil {
 			return unread
@@ -119,15 +119,15 @@ func (t *Task) unlogged(f *Facts, b *barrier) (found *finding) {
 	return found
 }
 
-// truncationUnseen returns why a TRUNCATE from before the barrier may not have been noticed yet, and asks for a look.
-func (t *Task) truncationUnseen(f *Facts, b *barrier) *finding {
-	last := f.Way.Truncations
+// ddlUnseen returns why DDL from before the barrier may not have been noticed yet, and asks for a look.
+func (t *Task) ddlUnseen(f *Facts, b *barrier) *finding {
+	last := f.Way.DDLLook
 	if f.Way.Name == api.WayBinlog || !last.SeenAsOf.Before(b.moment) {
 		return nil
 	}
-	t.Tables.LookForTruncations(f.Mapping.Source, b.moment)
+	t.Tables.LookForDDL(f.Mapping.Source, b.moment)
 
-	found := behind(api.CacheChangesUnread, "source "+f.Mapping.Source+" has not told yet whether a table was truncated", "")
+	found := behind(api.CacheChangesUnread, "source "+f.Mapping.Source+" has not told yet whether DDL has changed its tables or triggers", "")
 	found.brief = last.Failure == ""
 	if !found.brief {
 		found.why += ": " + last.Failure

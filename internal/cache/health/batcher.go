@@ -180,7 +180,7 @@ func (r *barrierBatcher) begin(v view) {
 				hurried[reader{source, way}] = true
 				r.Relays.Hurry(source, way)
 				if way == api.WayOutbox {
-					r.Tables.LookForTruncations(source, moment)
+					r.Tables.LookForDDL(source, moment)
 				}
 			}
 		}

@@ -75,12 +75,12 @@ type Way struct {
 	Next    string    // the command that mends it
 	Renamed string    // OLD=NEW, if a column of the table seems to have been renamed
 
-	Truncations Truncations // not for the binary log, which reports them itself
+	DDLLook DDLLook // not for the binary log, which reports DDL itself
 }
 
-// Truncations describes the last look for truncated tables in a source.
-type Truncations struct {
-	SeenAsOf time.Time // after an earlier TRUNCATE, the cache has a need or a gap, or is unchecked
+// DDLLook describes the last look for DDL that has emptied or replaced a table of a source, or has dropped a trigger.
+type DDLLook struct {
+	SeenAsOf time.Time // after earlier DDL of that kind, the cache has a need, a gap or a fault, or is unchecked
 	Failure  string    // why a later look has failed
 }
 

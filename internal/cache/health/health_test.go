@@ -52,8 +52,8 @@ type tableChecks interface {
 	Check(context.Context, string)
 }
 
-func (tables) Nudge()                               {}
-func (tables) LookForTruncations(string, time.Time) {}
+func (tables) Nudge()                       {}
+func (tables) LookForDDL(string, time.Time) {}
 
 type relays struct{ *world }
 
@@ -79,7 +79,7 @@ func (w *world) Check(context.Context, string)     { w.way.Checked = time.Now() 
 // Way has a look for truncated tables that ends at once, unless the test has set another.
 func (w *world) Way(fsm.Mapping) Way {
 	way := w.way
-	way.Truncations = cmp.Or(way.Truncations, Truncations{SeenAsOf: time.Now()})
+	way.DDLLook = cmp.Or(way.DDLLook, DDLLook{SeenAsOf: time.Now()})
 	return way
 }
 

@@ -46,7 +46,7 @@ type Parts struct {
 		Follows(m fsm.Mapping) bool
 		Check(ctx context.Context, mapping string)
 		Nudge()
-		LookForTruncations(source string, after time.Time)
+		LookForDDL(source string, after time.Time)
 	}
 	// Deliveries is implemented by outbox.Task.
 	Deliveries interface {

@@ -23,12 +23,22 @@ import (
 // countedOutbox counts the questions that reach the server.
 type countedOutbox struct {
 	*mysql.OutboxSource
-	counts, readings atomic.Int64
+	counts, comparisons, readings, listings atomic.Int64
 }
 
-func (o *countedOutbox) Truncations(ctx context.Context) (string, error) {
+func (o *countedOutbox) BegunDDL(ctx context.Context) (mysql.DDLCount, time.Time, error) {
 	o.counts.Add(1)
-	return o.OutboxSource.Truncations(ctx)
+	return o.OutboxSource.BegunDDL(ctx)
+}
+
+func (o *countedOutbox) IsCurrent(ctx context.Context, reading mysql.Storage, tables []string) bool {
+	o.comparisons.Add(1)
+	return o.OutboxSource.IsCurrent(ctx, reading, tables)
+}
+
+func (o *countedOutbox) TriggerVersions(ctx context.Context) (map[string]bool, error) {
+	o.listings.Add(1)
+	return o.OutboxSource.TriggerVersions(ctx)
 }
 
 func (o *countedOutbox) Storage(ctx context.Context) (mysql.Storage, error) {
@@ -95,10 +105,10 @@ func (c *checkedCache) expectNeed(after, cause string) {
 
 func (c *checkedCache) isChecked() bool { return !c.checks.Way(c.checks.record("m")).Checked.IsZero() }
 
-// serveLooks lets the present leader look for truncated tables until the test ends.
+// serveLooks lets the present leader look for DDL until the test ends.
 func (c *checkedCache) serveLooks() {
 	var serving sync.WaitGroup
-	serving.Go(func() { c.checks.serveTruncationLooks(c.Context(), "s") })
+	serving.Go(func() { c.checks.serveDDLLooks(c.Context(), "s") })
 	c.Cleanup(serving.Wait)
 }
 
@@ -107,31 +117,31 @@ func (c *checkedCache) awaitLook() {
 	c.Helper()
 	moment := time.Now()
 	harness.Until(c.T, "a look has ended", func() bool {
-		c.checks.LookForTruncations("s", moment)
-		return !c.checks.Way(c.checks.record("m")).Truncations.SeenAsOf.Before(moment)
+		c.checks.LookForDDL("s", moment)
+		return !c.checks.Way(c.checks.record("m")).DDLLook.SeenAsOf.Before(moment)
 	})
 }
 
-func TestTruncations_AreSeenByTheNextLookWhichIsSharedAndCheap(t *testing.T) {
+func TestDDL_IsSeenByTheNextLookWhichIsSharedAndCheap(t *testing.T) {
 	t.Parallel()
 	c := newCheckedCache(t, services.Own(t).MySQLDSN)
 	c.exec("CREATE TABLE other (id INT PRIMARY KEY)")
 
 	moment := time.Now()
 	for range 100 {
-		c.checks.LookForTruncations("s", moment)
+		c.checks.LookForDDL("s", moment)
 	}
 	c.serveLooks()
-	harness.Until(t, "a look has ended", func() bool { return !c.checks.Way(c.checks.record("m")).Truncations.SeenAsOf.IsZero() })
+	harness.Until(t, "a look has ended", func() bool { return !c.checks.Way(c.checks.record("m")).DDLLook.SeenAsOf.IsZero() })
 	if got := c.counted.counts.Load(); got != 1 {
 		t.Errorf("100 callers have caused %d looks, want 1", got)
 	}
 
-	readings := c.counted.readings.Load()
-	c.exec("INSERT INTO t VALUES (1)", "ALTER TABLE other FORCE")
+	comparisons := c.counted.comparisons.Load()
+	c.exec("INSERT INTO t VALUES (1)")
 	c.awaitLook()
-	if got := c.counted.readings.Load() - readings; got != 0 {
-		t.Errorf("without a TRUNCATE, a look has read the ids %d times", got)
+	if got := c.counted.comparisons.Load() - comparisons; got != 0 {
+		t.Errorf("without DDL, a look has asked for the ids %d times", got)
 	}
 
 	for _, step := range []struct{ table, cause string }{{"other", ""}, {"t", "its table was truncated"}, {"quiesce_outbox", "quiesce_outbox was truncated"}} {
@@ -149,8 +159,123 @@ func TestTruncations_AreSeenByTheNextLookWhichIsSharedAndCheap(t *testing.T) {
 	}
 }
 
+func TestDDL_ThatHidesChangesLeavesTheCacheUnchecked(t *testing.T) {
+	t.Parallel()
+	dsn := services.Own(t).MySQLDSN
+	c := newCheckedCache(t, dsn)
+	isMariaDB := strings.Contains(services.Value[string](t, c.db, "SELECT VERSION()"), "MariaDB")
+	spec := mapping.SpecOf(c.checks.record("m").Spec)
+	c.exec("CREATE TABLE other (id BIGINT PRIMARY KEY)")
+	c.serveLooks()
+
+	const create = "CREATE TABLE t (id BIGINT PRIMARY KEY)"
+	const partition = "ALTER TABLE t PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (9), PARTITION b VALUES LESS THAN MAXVALUE)"
+	for _, step := range []struct {
+		before, statements string
+		isMariaDBs         bool
+	}{
+		{before: partition, statements: "ALTER TABLE t TRUNCATE PARTITION a"},
+		{statements: "ALTER TABLE t EXCHANGE PARTITION a WITH TABLE other"},
+		{statements: "ALTER TABLE t DROP PARTITION a"},
+		{statements: "RENAME TABLE t TO aside, other TO t, aside TO other"},
+		{statements: "ALTER TABLE t RENAME TO aside; ALTER TABLE other RENAME TO t"},
+		{statements: "DROP TABLE t; " + create},
+		{statements: "CREATE OR REPLACE TABLE t (id BIGINT PRIMARY KEY)", isMariaDBs: true},
+		{statements: "DROP TRIGGER quiesce_m_au"},
+		{statements: "CREATE OR REPLACE TRIGGER quiesce_m_ad AFTER DELETE ON t FOR EACH ROW SET @n = 1", isMariaDBs: true},
+		{statements: "DROP TABLE t"},
+	} {
+		if step.isMariaDBs && !isMariaDB {
+			continue
+		}
+		if step.before != "" {
+			c.exec(step.before)
+		}
+		c.applyTriggers(spec)
+		harness.Until(t, "the cache is checked", func() bool {
+			c.checks.Round(t.Context())
+			c.awaitLook()
+			return c.isChecked()
+		})
+
+		c.exec(strings.Split(step.statements, "; ")...)
+		c.awaitLook()
+		if c.isChecked() {
+			t.Errorf("after %s, the cache still counts as checked", step.statements)
+		}
+	}
+}
+
+func TestDDL_ThatConcernsNoCacheCausesNoCheck(t *testing.T) {
+	t.Parallel()
+	c := newCheckedCache(t, services.Own(t).MySQLDSN)
+	c.serveLooks()
+	c.awaitLook()
+
+	for _, statement := range []string{
+		"CREATE TABLE other (id INT PRIMARY KEY)", "ALTER TABLE other FORCE", "TRUNCATE other", "RENAME TABLE other TO t2", "DROP TABLE t2",
+		"CREATE TEMPORARY TABLE scratch (id INT)", "TRUNCATE scratch", "DROP TEMPORARY TABLE scratch", "ALTER TABLE t COMMENT 'harmless'",
+		"CREATE TRIGGER audit AFTER INSERT ON t FOR EACH ROW SET @n = 1", "DROP TRIGGER audit",
+	} {
+		readings, listings := c.counted.readings.Load(), c.counted.listings.Load()
+		c.exec(statement)
+		c.awaitLook()
+
+		if !c.isChecked() || c.counted.readings.Load() > readings {
+			t.Errorf("after %s, the cache counts as unchecked, or the look has made a whole reading", statement)
+		}
+		if hasListed := c.counted.listings.Load() > listings; hasListed != strings.Contains(statement, "TRIGGER") {
+			t.Errorf("after %s, the look has listed the triggers: %t", statement, hasListed)
+		}
+	}
+}
+
+// A statement that waits was counted long before its effect, and must not be mistaken for one that has ended meanwhile.
+func TestDDL_ThatWaitsCostsNoReadingAndIsSeenWhenItEnds(t *testing.T) {
+	t.Parallel()
+	dsn := services.Own(t).MySQLDSN
+	c := newCheckedCache(t, dsn)
+	db := services.Open(t, dsn)
+	c.exec("CREATE TABLE other (id BIGINT PRIMARY KEY)")
+	c.serveLooks()
+
+	for _, statement := range []string{"DROP TRIGGER quiesce_m_au", "RENAME TABLE t TO aside, other TO t"} {
+		c.checks.Round(t.Context())
+		c.awaitLook()
+		backup, err := db.Begin()
+		c.check(err)
+		defer backup.Rollback()
+		services.Exec(t, backup, "SELECT * FROM t")
+
+		ended := make(chan error, 1)
+		go func() {
+			_, err := db.Exec(statement)
+			ended <- err
+		}()
+		harness.Until(t, "the statement waits", func() bool {
+			_, certain, _ := c.outbox.RunningDDL(t.Context())
+			return certain != mysql.DDLCount{}
+		})
+
+		c.exec("CREATE TABLE staging (id INT)", "DROP TABLE staging")
+		c.awaitLook()
+		before := c.counted.comparisons.Load() + c.counted.listings.Load()
+		c.awaitLook()
+		if got := c.counted.comparisons.Load() + c.counted.listings.Load() - before; got != 0 || !c.isChecked() {
+			t.Errorf("while %s waits, a look has made %d readings, and the cache is checked: %t", statement, got, c.isChecked())
+		}
+
+		c.check(backup.Rollback())
+		c.check(<-ended)
+		c.awaitLook()
+		if c.isChecked() {
+			t.Errorf("after %s, the cache still counts as checked", statement)
+		}
+	}
+}
+
 // The server counts a TRUNCATE while it still waits for its lock.
-func TestTruncations_ThatHaveWaitedForALockAreSeenToo(t *testing.T) {
+func TestDDL_ThatHasWaitedForALockIsSeenToo(t *testing.T) {
 	t.Parallel()
 	dsn := services.Own(t).MySQLDSN
 	c := newCheckedCache(t, dsn)
@@ -165,8 +290,8 @@ func TestTruncations_ThatHaveWaitedForALockAreSeenToo(t *testing.T) {
 		truncated <- err
 	}()
 	harness.Until(t, "the TRUNCATE waits", func() bool {
-		isRunning, _, _ := c.outbox.Truncating(t.Context())
-		return isRunning
+		possible, _, _ := c.outbox.RunningDDL(t.Context())
+		return possible.Tables > 0
 	})
 
 	c.serveLooks()
@@ -180,7 +305,7 @@ func TestTruncations_ThatHaveWaitedForALockAreSeenToo(t *testing.T) {
 	}
 }
 
-func TestTruncations_ThatStillWaitHoldUpNoLookAndHideNoOther(t *testing.T) {
+func TestDDL_ThatStillWaitsHoldsUpNoLookAndHidesNoOther(t *testing.T) {
 	t.Parallel()
 	dsn := services.Own(t).MySQLDSN
 	c := newCheckedCache(t, dsn)
@@ -198,18 +323,18 @@ func TestTruncations_ThatStillWaitHoldUpNoLookAndHideNoOther(t *testing.T) {
 		truncated <- err
 	}()
 	harness.Until(t, "the TRUNCATE waits", func() bool {
-		_, waiting, _ := c.outbox.Truncating(t.Context())
-		return waiting == 1
+		_, certain, _ := c.outbox.RunningDDL(t.Context())
+		return certain.Tables == 1
 	})
 
-	readings := c.counted.readings.Load()
+	readings, comparisons := c.counted.readings.Load(), c.counted.comparisons.Load()
 	c.awaitLook()
-	if got := c.counted.readings.Load() - readings; got != 0 || !c.isChecked() {
+	if got := c.counted.comparisons.Load() - comparisons; got != 0 || !c.isChecked() {
 		t.Errorf("beside a waiting TRUNCATE, a look has read the ids %d times, and the cache is checked: %t", got, c.isChecked())
 	}
 
 	c.exec("TRUNCATE t")
-	c.checks.LookForTruncations("s", time.Now())
+	c.checks.LookForDDL("s", time.Now())
 	harness.Until(t, "a look reads the ids", func() bool { return c.counted.readings.Load() > readings })
 	c.check(backup.Rollback())
 	c.check(<-truncated)
@@ -243,7 +368,7 @@ func TestOutboxTable_CausesARepairIfEmptiedButNotAfterAnUpgradeOrARestart(t *tes
 }
 
 // MySQL cannot list the ids of any table while DDL waits for a lock on one.
-func TestTruncations_OfOtherTablesHoldUpNoLookWhileDDLWaits(t *testing.T) {
+func TestDDL_OfOtherTablesHoldsUpNoLookWhileAnAlterWaits(t *testing.T) {
 	t.Parallel()
 	dsn := services.Own(t).MySQLDSN
 	c := newCheckedCache(t, dsn)
@@ -282,7 +407,7 @@ func TestTruncations_OfOtherTablesHoldUpNoLookWhileDDLWaits(t *testing.T) {
 	}
 }
 
-func TestTruncations_AreSeenInASharedTablespace(t *testing.T) {
+func TestDDL_IsSeenInASharedTablespace(t *testing.T) {
 	t.Parallel()
 	dsn := services.Own(t).MySQLDSN
 	c := newCheckedCache(t, dsn)
@@ -349,8 +474,8 @@ func TestOutboxTable_CausesARepairIfItsTruncateHasWaitedDuringACheck(t *testing.
 		truncated <- err
 	}()
 	harness.Until(t, "the TRUNCATE waits", func() bool {
-		_, waiting, _ := c.outbox.Truncating(t.Context())
-		return waiting == 1
+		_, certain, _ := c.outbox.RunningDDL(t.Context())
+		return certain.Tables == 1
 	})
 	_, err = c.checks.storageOf(t.Context(), "s", time.Now())
 	c.check(err)
@@ -361,14 +486,10 @@ func TestOutboxTable_CausesARepairIfItsTruncateHasWaitedDuringACheck(t *testing.
 	c.expectNeed("a TRUNCATE that has waited", "quiesce_outbox was truncated")
 }
 
-func TestTruncations_AreToldApartForNamesThatTheServerEncodes(t *testing.T) {
+func TestDDL_IsToldApartForNamesThatTheServerEncodes(t *testing.T) {
 	t.Parallel()
 	dsn := services.Own(t).MySQLDSN
 	c := newCheckedCache(t, dsn)
-	if strings.Contains(services.Value[string](t, services.Open(t, dsn), "SELECT VERSION()"), "MariaDB") {
-		t.Skip("only MySQL is asked for its tablespaces")
-	}
-
 	for _, table := range []string{"order-items", "Größe", "d$x"} {
 		c.exec("CREATE TABLE `" + table + "` (id INT PRIMARY KEY) PARTITION BY HASH (id) PARTITIONS 2")
 		reading, err := c.outbox.Storage(t.Context())
