@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -18,12 +19,15 @@ const barrierAnswerMax = 250 * time.Millisecond
 
 // CacheBehindError means that the cluster has answered a barrier with a cache that may lack changes. It wraps [ErrCacheBehind].
 type CacheBehindError struct {
-	Cache  string
+	Cache  string // empty if the barrier has covered no cache
 	Reason string // a code, such as api.CachePaused
 	Why    string // the same as a sentence
 }
 
 func (e *CacheBehindError) Error() string {
+	if e.Cache == "" {
+		return fmt.Sprintf("%v: %s", ErrCacheBehind, e.Why)
+	}
 	return fmt.Sprintf("%v: %s: %s", ErrCacheBehind, e.Cache, e.Why)
 }
 
@@ -38,13 +42,14 @@ func (e *CacheBehindError) Unwrap() error { return ErrCacheBehind }
 // Every error wraps [ErrCacheBehind]. If the cluster has named a cache, the error is a
 // [*CacheBehindError].
 //
-// If the token may use none of the cluster's caches, the barrier covers nothing. That is an error after [Client.ExpectCaches].
+// If the token may use none of the cluster's caches, the barrier covers nothing, and fails with [api.BarrierCoversNothing].
 func (c *Client) Barrier(ctx context.Context, caches ...string) error {
 	_, err := c.barrier(ctx, caches)
 	return err
 }
 
-// ExpectCaches declares that the program reads caches, so that a barrier which covers none is a failure. A typed cache calls it.
+// ExpectCaches declares that the program reads caches, so that [App.ReadYourWrites] treats a barrier which covers none as a failure.
+// A typed cache calls it.
 func (c *Client) ExpectCaches() { c.barriers.expectsCaches.Store(true) }
 
 // barrier also returns all caches that are behind, if the cluster has named them.
@@ -57,11 +62,10 @@ func (c *Client) barrier(ctx context.Context, caches []string) (behind *[]string
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrCacheBehind, err)
+	case result.Empty:
+		return nil, &CacheBehindError{Reason: api.BarrierCoversNothing, Why: cmp.Or(result.Why, "the access token may use no cache")}
 	case !result.Current:
 		return result.Behind, &CacheBehindError{Cache: result.Cache, Reason: result.Reason, Why: result.Why}
-	case result.Empty && c.barriers.expectsCaches.Load():
-		return nil, fmt.Errorf("%w: the barrier covered nothing, because the access token may use no cache; "+
-			"run quiesce token allow TOKEN use:CACHE for each cache of this service", ErrCacheBehind)
 	}
 	return nil, nil
 }

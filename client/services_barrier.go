@@ -3,12 +3,15 @@ package client
 import (
 	"bufio"
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
 )
 
 const (
@@ -94,6 +97,7 @@ type barriers struct {
 	current, behind, skipped atomic.Uint64
 	waited                   atomic.Int64 // a time.Duration
 	logged                   sparse
+	loggedEmpty              sync.Once
 	onFailure                []func(context.Context) // guarded by App.mu
 }
 
@@ -172,6 +176,14 @@ func (a *App) awaitWrites(request context.Context) {
 	b.waited.Add(int64(time.Since(began)))
 	if err == nil {
 		b.current.Add(1)
+		return
+	}
+
+	// A service that reads no cache often has this middleware only because all services have it. It must not disturb the strict caches of others.
+	refusal, isAnswered := errors.AsType[*CacheBehindError](err)
+	if isAnswered && refusal.Reason == api.BarrierCoversNothing && !a.client.barriers.expectsCaches.Load() {
+		b.skipped.Add(1)
+		b.loggedEmpty.Do(func() { a.log.Info("responses do not wait for Redis", "reason", refusal.Why) })
 		return
 	}
 

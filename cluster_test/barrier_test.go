@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -205,6 +208,11 @@ func TestBarrier_NamesACacheThatIsStuckAndCoversThoseOfTheToken(t *testing.T) {
 			t.Errorf("a barrier for %s returns %v, want %s", name, err, code)
 		}
 	}
+	var uncovered api.BarrierResult
+	w.check(w.clientWith("worker", "use:jobs").Call(ctx, http.MethodPost, "/v1/barrier", api.Barrier{WaitMs: 1_000}, &uncovered))
+	if uncovered.Current || !uncovered.Empty || uncovered.Reason != api.BarrierCoversNothing {
+		t.Errorf("a barrier that covers no cache returns %+v, want false with the reason %s", uncovered, api.BarrierCoversNothing)
+	}
 	w.run("outbox resume --mapping carts")
 	w.check(w.app.Barrier(ctx))
 
@@ -236,6 +244,78 @@ func TestBarrier_DoesNotPassACascadeOrATruncateThatRedisLacks(t *testing.T) {
 		}
 		w.check(w.app.Barrier(t.Context(), "spared"))
 	}
+}
+
+func TestBarrier_DoesNotPassDDLThatFiresNoTrigger(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := startBarrierWorld(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
+	w.counters("spared", "parted", "swapped", "unwatched")
+	w.exec("ALTER TABLE parted PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (9), PARTITION b VALUES LESS THAN MAXVALUE)")
+	w.exec("CREATE TABLE fresh LIKE swapped")
+	w.run("cache add spared --way trigger --mysql " + w.dsn)
+
+	for cache, statements := range map[string][]string{
+		"parted":    {"ALTER TABLE parted DROP PARTITION a"},
+		"swapped":   {"RENAME TABLE swapped TO former, fresh TO swapped"},
+		"unwatched": {"DROP TRIGGER quiesce_unwatched_ad", "DELETE FROM unwatched"},
+	} {
+		w.run("cache add " + cache + " --way trigger --mysql " + w.dsn)
+		w.check(w.app.Barrier(t.Context(), cache))
+		for _, statement := range statements {
+			w.exec(statement)
+		}
+		if w.app.Barrier(t.Context(), cache) == nil && w.value(cache+":1") != "" {
+			t.Errorf("after %s and a barrier, Redis still has the row", statements[0])
+		}
+		w.check(w.app.Barrier(t.Context(), "spared"))
+	}
+}
+
+func TestBarrier_ThatCoversNothingDoesNotDisturbAServiceWithoutCaches(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := startBarrierWorld(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
+	config := client.Config{Addrs: w.c.Addrs(), Token: strings.TrimSpace(w.run("token new mailer use:mailer"))}
+	logged := &lineCounter{word: "Redis"}
+	app, err := client.Join("mailer", client.With(config), client.Signals(nil), client.BarrierWait(time.Minute),
+		client.Logger(slog.New(slog.NewTextHandler(logged, nil))))
+	w.check(err)
+	defer app.Close()
+	w.check(app.Barrier(t.Context())) // the cluster has no cache
+
+	w.counters("orders")
+	w.run("cache add orders")
+	var failures atomic.Int64
+	app.OnFailedBarrier(func(context.Context) { failures.Add(1) })
+	post := func() {
+		app.Handler(app.ReadYourWrites(http.NotFoundHandler())).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil))
+	}
+	for range 10 {
+		post()
+	}
+	if failures.Load() != 0 || logged.lines.Load() != 1 {
+		t.Errorf("ten requests have warned the strict caches %d times and logged %d lines, want 0 and 1", failures.Load(), logged.lines.Load())
+	}
+
+	app.Client().ExpectCaches()
+	post()
+	if failures.Load() != 1 {
+		t.Errorf("a service that reads caches has warned the strict caches %d times, want once", failures.Load())
+	}
+}
+
+// lineCounter counts the lines of a log that have a word.
+type lineCounter struct {
+	word  string
+	lines atomic.Int64
+}
+
+func (c *lineCounter) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), c.word) {
+		c.lines.Add(1)
+	}
+	return len(line), nil
 }
 
 // The former leader finds the outbox table empty, as it would if its successor had taken rows from there. It has not noticed

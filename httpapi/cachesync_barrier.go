@@ -12,6 +12,9 @@ import (
 	"github.com/quiescehq/quiesce/internal/explain"
 )
 
+const whyNothingCovered = "the barrier covered nothing, because the access token may use no cache; " +
+	"run quiesce token allow TOKEN use:CACHE for each cache whose tables this service changes"
+
 func (s *Server) barrier(ctx context.Context, b *api.Barrier) (*answer[api.BarrierResult], error) {
 	term := s.appliedTerm()
 	caches, forbidden, err := s.coveredCaches(ctx, b.Caches)
@@ -21,7 +24,9 @@ func (s *Server) barrier(ctx context.Context, b *api.Barrier) (*answer[api.Barri
 	waiting, stop := s.untilDraining(ctx, time.Duration(b.WaitMs)*time.Millisecond)
 	result, served := s.cfg.Caches.Barrier(waiting, caches)
 	stop()
-	result.Empty = len(caches) == 0 && forbidden
+	if len(caches) == 0 && forbidden { // the caller may have changed the table of any cache
+		result = api.BarrierResult{Empty: true, Reason: api.BarrierCoversNothing, Why: whyNothingCovered}
+	}
 	if result.Incident != nil {
 		result.Incident = incidentShownTo(exchangeOf(ctx).who(), *result.Incident)
 		result.Why += explain.IncidentEvidence(*result.Incident)

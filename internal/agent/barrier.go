@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,7 +55,7 @@ func (s *Server) barrier(c *connection, r request) error {
 	case err == nil:
 		c.sayLast("current")
 	case named:
-		c.sayLast(fmt.Sprintf("behind %s %s %s", behind.Cache, behind.Reason, behind.Why))
+		c.sayLast(fmt.Sprintf("behind %s %s %s", cmp.Or(behind.Cache, "-"), behind.Reason, behind.Why))
 	case c.ctx.Err() != nil:
 		return context.Cause(c.ctx)
 	default:

@@ -150,7 +150,6 @@ func TestBarrier_ThatCoversNothingFailsAServiceWithTypedCaches(t *testing.T) {
 	app, err := client.Join("web", client.With(client.Config{Addrs: w.cluster.Addrs(), Token: token}), client.Signals(nil))
 	w.must(err)
 	defer app.Close()
-	w.must(app.Barrier(t.Context())) // it reads no cache yet
 
 	rdb := redis.NewClient(&redis.Options{Addr: w.redis.Addr})
 	defer rdb.Close()
