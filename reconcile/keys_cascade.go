@@ -6,6 +6,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/mapping/forms"
 )
 
 // cascadedRows is the part of a key phase that finds the rows of a cascade which capture could not follow. Their deletion is proven, so
@@ -20,9 +21,31 @@ func (p *reconciliation) newCascadedRows() cascadedRows {
 		return cascadedRows{}
 	}
 
-	var need fsm.Need
-	p.log.View(func(s *fsm.State) { need, _ = s.NeedOf(p.name) })
-	return cascadedRows{parents: orphan.NewDeletedParents(p.mapping, need.DeletedParents)}
+	isOfRows := func(member string) bool {
+		_, wasSeen := p.memory.otherMembers.Load(member)
+		return wasSeen
+	}
+	return cascadedRows{parents: orphan.NewDeletedParents(p.mapping, p.deletedParents(), isOfRows)}
+}
+
+func (p *reconciliation) deletedParents() (lines string) {
+	p.log.View(func(s *fsm.State) {
+		need, _ := s.NeedOf(p.name)
+		lines = need.DeletedParents
+	})
+	return lines
+}
+
+// formsThatNoteMembers returns rules with which the first phase learns the form of an application's values, or nil if nothing needs that.
+func (p *reconciliation) formsThatNoteMembers() *forms.Rules {
+	if !p.isAdopted() || p.deletedParents() == "" {
+		return nil
+	}
+	return &forms.Rules{OtherMembers: func(names []string) {
+		for _, name := range names {
+			p.memory.otherMembers.Store(name, true)
+		}
+	}}
 }
 
 // invalidateCascaded enqueues the events that are due. They are not paced, because no reader will load a deleted row again.

@@ -12,6 +12,8 @@ import (
 type recollection struct {
 	compared comparedRows            // see late.go
 	listing  atomic.Pointer[listing] // of the last question; nil unless this leader has asked it
+
+	otherMembers sync.Map // the names of members that the values of existing rows have, and that are not compared
 }
 
 func (t *Task) memoryOf(id uint64) *recollection {

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -235,7 +236,7 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	if p.logged.Mode == fsm.ReconciliationDryRun { // it adds nothing, and reports all that is absent
 		reading.NoRoom = nil
 	}
-	reading.Forms = parts.Forms
+	reading.Forms = cmp.Or(parts.Forms, p.formsThatNoteMembers())
 	reading.Distrust = distrustOf(p.logged, record)
 	if parts.Exact {
 		reading.Distrust = compare.DistrustAll

@@ -207,7 +207,7 @@ func (m *Mapping) gone() content {
 }
 
 // Invalidation returns the write that takes a row's value out of one of its keys, whether or not the row exists. In a hash that only
-// Quiesce fills, the fields of other programs remain.
+// Quiesce fills, the fields of other programs remain. Where readers fill it, they would take such a rest for a hit.
 func (m *Mapping) Invalidation(key string) Write {
 	if m.spec.Mode == WriteThrough && m.spec.Encoding == Hash {
 		return Write{Key: key, Guard: m.Guard(key), Op: OpDelFields, Fields: m.nullFields(), Replace: m.replaces()}

@@ -101,6 +101,23 @@ func TestWaitingCache_InvalidatesChangedRowsAndFillsAgain(t *testing.T) {
 	}
 }
 
+func TestWaitingCache_ThatReadersFillLeavesThemNoPartOfAHash(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := newWorld(t, size{nodes: 1, withoutSpotChecks: true})
+	w.exec("CREATE TABLE goods (id INT PRIMARY KEY, price INT)")
+	w.exec("INSERT INTO goods VALUES (1, 5), (2, 5)")
+	w.declare("goods: {key: 'goods:{id}', mode: write_through_if_present, encoding: hash}")
+	w.redis.Do("HSET", "goods:1", "id", "1", "price", "5", "label", "5 euros")
+	w.redis.Do("HSET", "goods:2", "id", "2", "price", "5")
+
+	w.exec("ALTER TABLE goods MODIFY price DECIMAL(9,2)")
+	w.awaitReason("goods", api.CacheTableChanged)
+	w.exec("UPDATE goods SET price = 6 WHERE id = 1")
+	w.awaitGone("goods:1")
+	w.expectKept("goods:2")
+}
+
 func TestWaitingShard_InvalidatesChangedRowsAndSparesOtherFields(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
@@ -139,6 +156,10 @@ func TestCascade_WithoutALeaderDeletesOnlyWhatTheLogProves(t *testing.T) {
 	w.awaitCurrent("replies")
 	w.awaitCurrent("copies")
 
+	// The application adds a field to each value, which a draft alone would not excuse.
+	w.redis.Do("SET", "replies:2", `{"id":2,"author_id":2,"url":"/2"}`)
+	w.redis.Do("SET", "replies:6", `{"id":6,"author_id":6,"url":"/6"}`)
+
 	// The second restart comes before the repair, which waits for slow readers.
 	w.withoutNodes(func() { w.exec("DELETE FROM authors WHERE id = 1") })
 	w.awaitReason("replies", api.CacheNeedsRepair)
@@ -149,15 +170,16 @@ func TestCascade_WithoutALeaderDeletesOnlyWhatTheLogProves(t *testing.T) {
 	w.expectKept(live, "copies:3")
 
 	// These exist only in Redis: the drafts of a living author, of a replaced one and of a guest, and other data of the deleted author.
-	drafts := []string{w.storeReply(901, 3), w.storeReply(902, 5), w.storeReply(903, 0), "replies:904"}
+	drafts := []string{w.storeReply(901, 3), w.storeReply(902, 5), w.storeReply(903, 0), "replies:904", "replies:905", "copies:905"}
 	w.redis.Do("SET", "replies:904", `{"author_id":4,"step":2}`)
+	w.redis.Do("MSET", "replies:905", `{"id":905,"author_id":4,"unsaved":"text"}`, "copies:905", `{"id":905,"author_id":4,"unsaved":"text"}`)
 	proven := w.storeReply(4, 4)
 	w.withoutNodes(func() {
 		w.exec("DELETE FROM authors WHERE id = 4")
 		w.exec("REPLACE INTO authors (id) VALUES (5)")
 	})
 	w.awaitReason("replies", api.CacheAwaitsApproval)
-	w.awaitGone(proven)
+	w.awaitGone(proven, "copies:4")
 	w.expectKept(drafts...)
 }
 

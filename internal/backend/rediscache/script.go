@@ -246,11 +246,12 @@ return finish(outcomes)
 `
 
 // invalidateSource removes data keys and sets the time of the invalidation in their guards. KEYS are as above. ARGV has
-// the guard's TTL, then for each key the only type that is removed, or "" for any, and the number and the names of the only
-// fields that a hash loses. It is always safe to run, any number
-// of times, so it needs no token and no deadline. A guard of another type is not changed, because apply refuses such a
-// key anyway. The time never moves back, because after a change of the clock a write that began before the invalidation
-// could otherwise be accepted.
+// the guard's TTL. Then each key has the only type that is removed, or "" for any, and the number and the names of the only
+// fields that a hash loses.
+//
+// It is always safe to run, any number of times, so it needs no token and no deadline. A guard of another type is not
+// changed, because apply refuses such a key anyway. The time never moves back, because after a change of the clock a write
+// that began before the invalidation could otherwise be accepted.
 const invalidateSource = `
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)

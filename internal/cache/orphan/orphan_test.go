@@ -36,6 +36,7 @@ func TestClassify_FirstMatchingLineApplies(t *testing.T) {
 		readable   = `,"encoding":"json","compare":["@"],"columns":[{"name":"id"},{"name":"name"},{"name":"city"}]`
 		onlyID     = `,"encoding":"json","compare":["@"],"columns":[{"name":"id"}]`
 		oneColumn  = `,"encoding":"string","compare":["@"],"columns":[{"name":"id"}]`
+		asValue    = `,"encoding":"json","compare":["@"],"columns":[{"name":"city","as":"value"}]`
 		onlyString = `,"encoding":"json","on_wrong_type":"dead"`
 		owns       = `,"owns_prefix":true`
 		shares     = `,"owns_prefix":false`
@@ -78,6 +79,9 @@ func TestClassify_FirstMatchingLineApplies(t *testing.T) {
 		"a cached miss":                    {"u:{name}", "", "u:ann", expiring("*"), Unrelated},
 		"a cached empty text":              {"u:{name}", "", "u:ann", expiring(""), Unrelated},
 		"a text that was not read":         {"u:{name}", "", "u:ann", mapping.Actual{Type: mapping.TypeString}, Unknown},
+		"an empty text of a single column": {"u:{name}", oneColumn, "u:ann", expiring(""), Unknown},
+		"an empty field named value":       {"u:{id}", asValue, "u:7", expiring(`{"value":""}`), Unknown},
+		"a cached miss of Keyv":            {"u:{id}", readable, "u:7", expiring(`{"value":null}`), Unrelated},
 		"a zero":                           {"u:{id}", "", "u:7", expiring("0"), Unknown},
 		"a row":                            {"u:{name}", readable, "u:ann", expiring(row), Unknown},
 		"a row with a computed member":     {"u:{name}", readable, "u:ann", expiring(`{"id":7,"name":"ann","url":"/7"}`), Unknown},
@@ -111,7 +115,7 @@ func TestCountsNoRows_OnlyUnderATemplateThatSeveralRowsShare(t *testing.T) {
 		want                 bool
 	}{
 		"no rows":                      {"n:{name}", "n:ann", "0", [][]string{{"id"}}, true},
-		"a part of a unique key":       {"n:{name}", "n:ann", "0", [][]string{{"id"}, {"name", "city"}}, true},
+		"a part of a unique key":       {"n:{name}", "n:ann", "0", [][]string{{"id"}, {"name", "city"}}, false},
 		"the count of deleted rows":    {"n:{name}", "n:ann", "3", [][]string{{"id"}}, false},
 		"a column by the primary key":  {"n:{id}", "n:7", "0", [][]string{{"id"}}, false},
 		"a column by another one":      {"n:{name}", "n:ann", "0", [][]string{{"id"}, {"Name"}}, false},
@@ -128,7 +132,8 @@ func TestDeletedParents_ProveOnlyTheRowsThatReferToThem(t *testing.T) {
 	t.Parallel()
 	const readable = `,"encoding":"json","compare":["@"],"columns":[{"name":"id"},{"name":"name"},{"name":"city","as":"City"}]`
 	lines := ParentLine([]string{"city"}, []string{"Oslo"}) + ParentLine([]string{"name", "city"}, []string{"bob", "Rome"})
-	parents := NewDeletedParents(adopted(t, "u:{id}", readable), lines)
+	isOfRows := func(member string) bool { return member == "url" }
+	parents := NewDeletedParents(adopted(t, "u:{id}", readable), lines, isOfRows)
 
 	for value, want := range map[string]bool{
 		`{"id":7,"name":"ann","City":"Oslo"}`:                           true,
@@ -139,6 +144,8 @@ func TestDeletedParents_ProveOnlyTheRowsThatReferToThem(t *testing.T) {
 		`{"id":7,"name":"ann","City":"Rome"}`:                           false,
 		`{"id":7,"name":"bob"}`:                                         false,
 		`{"id":7,"name":"Oslo","City":null}`:                            false,
+		`{"id":7,"City":"Oslo","url":"/7","deleted_at":null}`:           true,
+		`{"id":7,"City":"Oslo","unsaved":"text"}`:                       false,
 		`{"id":8,"City":"Oslo"}`:                                        false,
 		`{"City":"Oslo","step":2}`:                                      false,
 		"\x80\x05\x95" + `{"id":7,"name":"ann","City":"Oslo"}` + "\x94": false,
@@ -149,7 +156,7 @@ func TestDeletedParents_ProveOnlyTheRowsThatReferToThem(t *testing.T) {
 	}
 
 	row := mapping.Actual{Type: mapping.TypeString, Value: []byte(`{"id":7,"name":"ann","city":"Oslo"}`)}
-	if NewDeletedParents(adopted(t, "u:{id}", ""), lines).Prove("u:7", row) {
+	if NewDeletedParents(adopted(t, "u:{id}", ""), lines, isOfRows).Prove("u:7", row) {
 		t.Error("a value that is not compared has proved a deletion")
 	}
 }

@@ -23,13 +23,16 @@ func ParentLine(columns, values []string) string {
 // DeletedParents recognizes the cached values of rows that a cascade has deleted. The zero value recognizes none. It belongs to one
 // goroutine.
 type DeletedParents struct {
+	mapping     *mapping.Mapping
 	examiner    *forms.Examiner
+	isOfRows    func(member string) bool
 	foreignKeys [][]string
 	lines       map[string]bool
 }
 
-// NewDeletedParents reads the results of [ParentLine] for a cache.
-func NewDeletedParents(m *mapping.Mapping, lines string) DeletedParents {
+// NewDeletedParents reads the results of [ParentLine] for a cache. isOfRows reports whether the values of existing rows have a
+// member that is not compared, such as a computed one.
+func NewDeletedParents(m *mapping.Mapping, lines string, isOfRows func(member string) bool) DeletedParents {
 	readable := m.Whole()
 	if !readable.NeedsRow() {
 		readable = readable.Compared()
@@ -38,7 +41,7 @@ func NewDeletedParents(m *mapping.Mapping, lines string) DeletedParents {
 		return DeletedParents{}
 	}
 
-	d := DeletedParents{examiner: forms.NewExaminer(readable, forms.Rules{}), lines: map[string]bool{}}
+	d := DeletedParents{mapping: m.Whole(), examiner: forms.NewExaminer(readable, forms.Rules{}), isOfRows: isOfRows, lines: map[string]bool{}}
 	for line := range strings.Lines(lines) {
 		var parts [2][]string
 		if json.Unmarshal([]byte(line), &parts) != nil || len(parts[0]) == 0 {
@@ -59,7 +62,16 @@ func (d DeletedParents) Prove(key string, value mapping.Actual) bool {
 		return false
 	}
 
-	row := d.examiner.RowIn(key, value)
+	// A draft can have the fields of a row too. Any further content that cached rows lack may exist only in Redis.
+	row, others := d.examiner.RowIn(key, value)
+	hasFormOfRows := !slices.ContainsFunc(others, func(member string) bool { return !d.isOfRows(member) })
+	if d.mapping.NeedsRow() {
+		hasFormOfRows = forms.IsOwn(d.mapping, key, value)
+	}
+	if !hasFormOfRows {
+		return false
+	}
+
 	return slices.ContainsFunc(d.foreignKeys, func(columns []string) bool {
 		var values []string
 		for _, name := range columns {

@@ -18,7 +18,13 @@ const nothingBytesMax = 200
 // IsPlaceholder reports whether a value is one of those by which applications cache that there is no row, or that a list is empty.
 func IsPlaceholder(actual mapping.Actual) bool {
 	plain, isShort := plainValue(actual)
-	return isShort && slices.Contains([]string{"", "*", "-", "null", "nil", "none", "n;", "{}", "[]"}, strings.ToLower(plain))
+	if !isShort {
+		return false
+	}
+
+	// A framework that serializes a word such as "none" has got it from a row, so these count only as the whole value.
+	isMark := slices.Contains([]string{"*", "-", "null", "nil", "none", "n;"}, strings.ToLower(string(actual.Value)))
+	return isMark || plain == "" || isEmptyDocument(plain)
 }
 
 // IsZeroOrFalse reports whether a value is 0 or false. That can be the count or the existence of no rows, but also the value of a column.
@@ -69,7 +75,7 @@ func plainValue(actual mapping.Actual) (plain string, isShort bool) {
 	if document == nil {
 		document = Unpacked(held)
 		if inner, isQuoted := quoted(document); isQuoted {
-			return inner, true
+			document = []byte(inner)
 		}
 	}
 

@@ -25,7 +25,7 @@ func TestEmptyResults_AreRecognizedInTheFormatsOfFrameworks(t *testing.T) {
 			`{"@class":"org.springframework.cache.support.NullValue"}`, `["org.springframework.cache.support.NullValue",{}]`,
 			`O:29:"Illuminate\Support\Collection":2:{s:8:"` + "\x00*\x00" + `items";a:0:{}s:28:"` + "\x00*\x00" + `escapeWhenCastingToString";b:0;}`},
 		"zero": {"0", "false", "i:0;", "b:0;", "\x80\x05K\x00.", `{"value":0,"expires":1799400000000}`, long + "\x00\x00\x00\x00\x00\x00\x00\x00"},
-		"data": {"1", "0.5", "ann", "\x00", "\x000", "[0]", `{"id":null}`, `{"value":3}`, `{"value":null,"id":7}`, "\x80\x05K\x03.", "\x80\x05\x95ann",
+		"data": {`"none"`, `s:4:"none";`, `{"value":"-"}`, "1", "0.5", "ann", "\x00", "\x000", "[0]", `{"id":null}`, `{"value":3}`, `{"value":null,"id":7}`, "\x80\x05K\x03.", "\x80\x05\x95ann",
 			rails + "\x04\x08i\x06", long + "\x00\x00\x00\x00\x00\x00\x01\x00", arrayList + "\x00\x00\x00\x01w\x04\x00\x00\x00\x01t\x00\x01ax", java, java + "\xff"},
 	}
 

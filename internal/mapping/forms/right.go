@@ -1,6 +1,7 @@
 package forms
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -51,16 +52,18 @@ func (x *Examiner) HoldsRow(actual mapping.Actual) bool {
 
 // RowIn returns the texts that a value has for the mapping's columns, by their names in lower case, and without those that are NULL.
 // It returns nil unless the value repeats each column of its key, which tells a cached row from other data with some of the same fields.
-func (x *Examiner) RowIn(key string, actual mapping.Actual) map[string]string {
+// others has the members that are not among those columns and hold anything, in the form of [Inspection].Others.
+func (x *Examiner) RowIn(key string, actual mapping.Actual) (row map[string]string, others []string) {
 	tuple, fits := x.m.Parse(key)
 	if !fits || actual.Type != x.m.Spec().Encoding.Type() {
-		return nil
+		return nil, nil
 	}
 
-	row := map[string]string{}
+	row = map[string]string{}
 	members, _ := x.adoptedMembers(actual)
 	for i, spec := range x.m.Spec().Columns {
 		member, exists := members[spec.Field()]
+		delete(members, spec.Field())
 		if inner, isWrapped := nullable(member); isWrapped {
 			member = inner
 		}
@@ -76,8 +79,23 @@ func (x *Examiner) RowIn(key string, actual mapping.Actual) map[string]string {
 
 	for i, c := range x.m.KeyColumns() {
 		if tuple[i] != mapping.NoValue && !strings.EqualFold(row[strings.ToLower(c.Name)], tuple[i]) {
-			return nil
+			return nil, nil
 		}
 	}
-	return row
+
+	maps.DeleteFunc(members, func(_ string, member value) bool { return member.kind == null })
+	return row, shownNames(members)
+}
+
+// MayBeRow reports whether an empty result can also be the value of a row: as the text of its only column, or in a field of that name.
+func (x *Examiner) MayBeRow(key string, actual mapping.Actual) bool {
+	if _, fits := x.m.Parse(key); !fits {
+		return false
+	}
+	if x.m.Spec().Encoding == mapping.String {
+		return len(actual.Value) == 0
+	}
+
+	members, _ := x.adoptedMembers(actual)
+	return slices.ContainsFunc(x.m.Spec().Columns, func(c mapping.ColumnSpec) bool { _, isShown := members[c.Field()]; return isShown })
 }
