@@ -271,6 +271,25 @@ func TestCascade_IntoALargeWriteThroughCacheCostsAnAdoptedOneNothing(t *testing.
 	w.expect(`carts["1"] carts["2"]`, "offers", "more than 50000")
 }
 
+// On MariaDB, the wait is longer than the snapshot of the first cascade lasts, so the stream must have read on.
+func TestCascade_WhoseKeysWaitForTheLogCostsAnAdoptedCacheNothing(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 3*fsm.EventsBatchMax), "UPDATE offers SET shop = 1",
+		"CREATE TABLE guests (id INT PRIMARY KEY)", fill("guests", 2),
+		"CREATE TABLE carts (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES guests (id) ON DELETE CASCADE)", fill("carts", 2))
+	w.skipIfCascadesAreLogged()
+	w.put(specOf("offers"))
+	w.followAdopted("carts")
+
+	release := w.hold("DELETE FROM shops")
+	w.exec("DO SLEEP(3)", "DELETE FROM guests WHERE id = 2", "DO SLEEP(1)")
+	release()
+	if keys := w.expectNeeds(); len(keys) != 3*fsm.EventsBatchMax+1 || !slices.Contains(keys, `carts["2"]`) {
+		t.Errorf("got %d keys, want those of all offers and of one cart", len(keys))
+	}
+}
+
 func TestCascade_IntoAWriteThroughCacheIsLimitedForAWholeTransaction(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
@@ -316,6 +335,22 @@ func TestCascade_IntoALargeCacheWhoseRepairWouldAskNamesEachRow(t *testing.T) {
 		if keys := w.expectNeeds(); len(keys) != 50_001 {
 			t.Errorf("got %d keys for %+v, want 50001", len(keys), spec)
 		}
+	}
+}
+
+func TestCascade_IntoALargeCacheThatWaitsNamesEachRow(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 50_001), "UPDATE offers SET shop = 1")
+	w.put(owningSpecOf("offers"))
+	var record fsm.Mapping
+	w.log.View(func(s *fsm.State) { record, _ = s.Mapping("offers") })
+	w.log.Must(t, fsm.ObserveTable{Mapping: "offers", Index: record.Index, Changed: "column v is gone"})
+	w.follow()
+
+	w.exec("DELETE FROM shops WHERE id = 1")
+	if keys := w.expectNeeds(); len(keys) != 50_001 {
+		t.Errorf("got %d keys, want 50001", len(keys))
 	}
 }
 

@@ -83,7 +83,7 @@ func (r *reader) session(ctx context.Context, assigned assignment) (err error) {
 			return nil
 		case err := <-ended:
 			if errors.Is(err, binlog.ErrLost) { // what was read before is the last that is known
-				return cmp.Or(s.processBatch(ctx), err)
+				return cmp.Or(s.processRest(ctx), err)
 			}
 			return err
 		case <-r.mappings:
@@ -103,6 +103,23 @@ func (r *reader) session(ctx context.Context, assigned assignment) (err error) {
 			return err
 		}
 	}
+}
+
+// processRest processes all batches of a stream that has ended.
+func (s *session) processRest(ctx context.Context) error {
+	for s.stream.HasBacklog() {
+		if err := s.processBatch(ctx); err != nil {
+			return err
+		}
+	}
+	return s.processBatch(ctx)
+}
+
+// waits implements [binlog.Request].Waits. The goroutine of the stream calls it.
+func (r *reader) waits(name string) bool {
+	var m fsm.Mapping
+	r.task.Log.View(func(state *fsm.State) { m, _ = state.Mapping(name) })
+	return m.Changed != "" || len(m.Misfits) > 0
 }
 
 func (s *session) checkAssignment() error {
@@ -139,7 +156,7 @@ func (s *session) begin(ctx context.Context) (err error) {
 
 	s.rules = s.compile()
 	request := binlog.Request{Reader: s.id(), From: s.assignment.position, Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema, Images: s.takesImages(),
-		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax}
+		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax, Waits: s.waits}
 
 	// After a gap, begin at the head. Reconciliations, which are requested below, cover the missed changes.
 	gap := s.gapReason

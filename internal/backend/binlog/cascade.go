@@ -15,8 +15,8 @@ import (
 const (
 	lookupValuesMax = 500 // parents in one query
 
-	// writtenRowsMax limits the cascades of a transaction that a repair can replace: see [Stream.repairSuffices]. While the keys of a
-	// larger one wait for room in the log, the stream takes no snapshot, so a cascade into another cache would be missed.
+	// writtenRowsMax limits the cascades of a transaction that a repair can replace: see [Stream.repairSuffices]. The keys of a
+	// larger one would hold up the changes of all other caches for seconds.
 	writtenRowsMax = 50_000
 )
 
@@ -127,6 +127,7 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes par
 	}
 
 	s.current.cascades = true
+	s.current.cascaded = true
 	w := walk{from: from, into: &s.found, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes.all}},
 		budget: keptRowsMax, tooLarge: errCascadeTooLarge}
 	repairSuffices := s.repairSuffices(changes.mappings)
@@ -160,12 +161,12 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes par
 	return err
 }
 
-// repairSuffices reports whether a repair of some mappings can take the place of the keys of a cascade. It must delete the keys of
-// the deleted rows by itself, and must not destroy the correct values of an adopted cache.
+// repairSuffices reports whether a repair of some mappings can take the place of the keys of a cascade. It must run now, must delete
+// the keys of the deleted rows by itself, and must not destroy the correct values of an adopted cache.
 func (s *Stream) repairSuffices(mappings []string) bool {
 	return !slices.ContainsFunc(mappings, func(name string) bool {
 		spec := s.request.Mappings[name].Spec()
-		return spec.Mode == mapping.Invalidate || !spec.OwnsEveryRowKey()
+		return spec.Mode == mapping.Invalidate || !spec.OwnsEveryRowKey() || s.request.Waits(name)
 	})
 }
 

@@ -84,8 +84,8 @@
 // 130 MiB, and at most 32 MiB for unpacking a compressed transaction. Larger
 // events are skipped: rows then name their whole mappings, and a statement all mappings. Each of two snapshots remembers at most
 // 500,000 rows, and a cascade has at most a million, or 50,000 if it reaches only caches that Quiesce writes and owns. A row counts once more for each
-// 256 bytes of its keys. Up to a million keys wait for the end of a transaction with cascades, and as many for the commits of
-// XA transactions.
+// 256 bytes of its keys. Up to a million keys wait for the end of a transaction with cascades, as many for their delivery, and as
+// many for the commits of XA transactions.
 //
 // # Not here
 //

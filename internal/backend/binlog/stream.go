@@ -47,6 +47,9 @@ type Request struct {
 	After    *Stream // an ended stream of the same position or an earlier one, whose snapshots it takes over; may be nil
 	Images   bool    // keys come with the images of their rows where that is possible
 
+	// Waits reports whether a mapping does not fit its table, so that no repair of it can run.
+	Waits func(mapping string) bool
+
 	// Unwatched means that nobody may have watched the server since that position, so that a crash could have gone unnoticed.
 	Unwatched bool
 
@@ -214,6 +217,7 @@ type Stream struct {
 
 	mu       sync.Mutex
 	batch    Batch // without Position and the GTIDs of commits, which Take prints
+	backlog  backlog
 	position position
 	partial  *gtid // of the transaction that is being read, if the batch has changes of it
 }
@@ -317,16 +321,24 @@ func (s *Stream) Ready() <-chan struct{} { return s.ready }
 func (s *Stream) Take() Batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	signal(s.emptied)
+	if len(s.backlog.batches) > 0 {
+		signal(s.ready)
+		return s.backlog.next()
+	}
+	return s.cutBatch(s.visible)
+}
+
+// cutBatch returns the present batch, and begins the next one. visible is a transaction that is known to be visible. The caller holds mu.
+func (s *Stream) cutBatch(visible uint64) Batch {
 	b := s.batch
 	s.batch = Batch{Held: b.Held, Offset: b.Offset, Time: b.Time, Unsettled: b.Unsettled, Doubted: b.Doubted}
 	b.Position, b.Unfinished = s.position.String(), s.partial != nil
 
-	if s.position.kind == kindGTID && b.number > s.visible {
+	if s.position.kind == kindGTID && b.number > visible {
 		// Include the transaction that is still being read. The position lacks its GTID, so its keys could be delivered before it is visible.
 		b.commits.gtids = s.gtidsWith(s.partial)
 	}
-
-	signal(s.emptied)
 	return b
 }
 
@@ -387,10 +399,11 @@ func (s *Stream) publish() error {
 
 		// Note the commit under the same lock as its keys, or they could be taken and delivered without waiting until it is visible.
 		s.noteCommit()
+		mustWait := len(keys) > 0 && !s.setAside()
 		s.mu.Unlock()
 		signal(s.ready)
 
-		if len(keys) > 0 {
+		if mustWait {
 			select {
 			case <-s.emptied:
 			case <-s.done:
