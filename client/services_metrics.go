@@ -55,7 +55,7 @@ func (a *App) metrics() []byte {
 	m.single("requests_cancelled_total", "counter", "Requests and calls that a drain has cut.", take("cancelled"))
 	m.single("background_running", "gauge", "Pieces of background work.", take("background"))
 	m.single("locks_held", "gauge", "Locks that the instance holds.", take("locks_held"))
-	m.family("barriers_total", "counter", "Answers that were to wait for Redis, by result: current, behind, or skipped without a cluster or a cache.")
+	m.family("barriers_total", "counter", "Answers that were to wait for Redis, by result: current, behind, or skipped without a cache or a cluster.")
 	m.sample(a.barriers.current.Load(), "result", "current")
 	m.sample(a.barriers.behind.Load(), "result", "behind")
 	m.sample(a.barriers.skipped.Load(), "result", "skipped")

@@ -161,6 +161,9 @@ func (s *cachesync) dueRepeats(c RepeatEvents, limit int) (rows []RowRef) {
 // RepeatsDue reports whether the command would take its step for any row.
 func (s *cachesync) RepeatsDue(c RepeatEvents) bool { return len(s.dueRepeats(c, 1)) > 0 }
 
+// RepeatsAreNearlyFull reports whether less than a tenth of the room for repeats is left, which all mappings share.
+func (s *cachesync) RepeatsAreNearlyFull() bool { return s.repeatSlots > s.capacity.pending/4*9/10 }
+
 // Repeat returns the repeat of a row.
 func (s *cachesync) Repeat(row RowRef) (Repeat, bool) { return s.repeats.get(row.key()) }
 

@@ -620,3 +620,44 @@ func TestTableChanged_InvalidatesTheKeysOfItsMappingAndRequestsAFill(t *testing.
 	w.drained(t)
 	w.agree(t, 2)
 }
+
+func TestRepeats_LeaveTheirLastRoomToAdoptedCaches(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := shared(t)
+	adopted, written := w.spec(), w.spec()
+	adopted.Key, adopted.Mode, adopted.Columns = w.prefix+"other:{id}", mapping.Invalidate, nil
+	written.Mode = mapping.WriteIfPresent
+	w.putMapping(t, "adopted", adopted)
+	w.putMapping(t, mappingName, written)
+
+	const nearlyAll, batch = fsm.PendingMax / 4 * 9 / 10, 1_000
+	for from := 0; from < nearlyAll; from += batch {
+		settle := fsm.SettleEvents{Repeat: true}
+		var record fsm.Mapping
+		w.log.View(func(s *fsm.State) { record, _ = s.Mapping(mappingName) })
+		for i, token := range w.enqueue(t, rows(from, from+batch)...) {
+			settle.Events = append(settle.Events, fsm.Settlement{Row: row(from + i), Revision: record.Revision, Token: token.Token})
+		}
+		w.log.Must(t, settle)
+	}
+
+	lead(t, w.task(t))
+	for i, wantsRepair := range []bool{false, true} {
+		w.enqueue(t, row(nearlyAll+i))
+		w.drained(t)
+		w.log.View(func(s *fsm.State) {
+			_, isRepeated := s.Repeat(row(nearlyAll + i))
+			if _, needed := s.NeedOf(mappingName); needed != wantsRepair || isRepeated == wantsRepair {
+				t.Errorf("change %d needs a repair: %t, and is repeated: %t; want a repair: %t", i, needed, isRepeated, wantsRepair)
+			}
+		})
+	}
+
+	other := fsm.RowRef{Mapping: "adopted", PK: row(1).PK}
+	w.enqueue(t, other)
+	harness.Until(t, "the adopted cache has its repeat", func() (isRepeated bool) {
+		w.log.View(func(s *fsm.State) { _, isRepeated = s.Repeat(other) })
+		return isRepeated
+	})
+}

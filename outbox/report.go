@@ -117,6 +117,10 @@ func (r *report) ops(run *run) []fsm.Op {
 	if r.needsReconciliation(run) {
 		ops = append(ops, fsm.Op{Command: fsm.ObserveTable{Mapping: r.rule.name, Need: causeUnnamed, Overflow: true}})
 	}
+	if settle.Repeat && r.leavesRepeatsToOthers(run) {
+		settle.Repeat = false
+		add(len(settle.Events), observe.RepeatsLeftOut(r.rule.name))
+	}
 	if r.rule.waits && r.rule.mapping.NeedsRow() {
 		// The table may fit again by now, and its reconciliation may have passed these rows before their keys were invalidated.
 		add(len(settle.Events), observe.RefillNeeded(r.rule.name, causeWaited))
@@ -145,6 +149,15 @@ const (
 	causeUnnamed = "a change was reported with the former key columns of its mapping"
 	causeWaited  = "keys were invalidated while their table did not fit the cache"
 )
+
+// leavesRepeatsToOthers reports whether a repair should take the place of the batch's repeats. The last room for them is for adopted
+// caches, because their repair also invalidates the correct values that it cannot compare.
+func (r *report) leavesRepeatsToOthers(run *run) (isNearlyFull bool) {
+	if r.rule.mapping.NeedsRow() {
+		run.log.View(func(s *fsm.State) { isNearlyFull = s.RepeatsAreNearlyFull() })
+	}
+	return isNearlyFull
+}
 
 // needsReconciliation reports whether the batch has an event without a valid key, which no fill of its revision covers.
 func (r *report) needsReconciliation(run *run) bool {

@@ -77,11 +77,11 @@ func (s *Scout) withoutOtherData(ctx context.Context, target *rediscache.Target,
 	}
 
 	for batch := range slices.Chunk(kept, OrphanBatchMax) {
-		others, _, err := x.finder.withoutRow(ctx, batch)
+		others, misspelled, err := x.finder.withoutRow(ctx, batch)
 		if err != nil {
 			return nil, err
 		}
-		keys = slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(others, key) })
+		keys = slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(others, key) && !slices.Contains(misspelled, key) })
 	}
 	return keys, nil
 }

@@ -106,6 +106,7 @@ func (f *OrphanFinder) Add(ctx context.Context, keys []string) error {
 			return err
 		}
 
+		misspelled = slices.DeleteFunc(misspelled, f.rule.Spec().Keeps)
 		f.OtherSpellings += uint64(len(misspelled))
 		orphans = slices.DeleteFunc(orphans, func(key string) bool { return slices.Contains(misspelled, key) })
 		if err := f.classify(ctx, orphans); err != nil {
@@ -115,7 +116,7 @@ func (f *OrphanFinder) Add(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// withoutRow returns the keys that no row has. misspelled has those among them that spell a row in another way, and are not under keep.
+// withoutRow returns the keys that no row has. misspelled has those among them that spell a row in another way.
 func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans, misspelled []string, err error) {
 	var fitting []string
 	var tuples [][]string
@@ -146,7 +147,7 @@ func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans, 
 
 		orphans = append(orphans, key)
 		hasRow := !compare.IsMissing(row) && row.Key != nil
-		if hasRow && f.rule.IsOtherSpelling(key, row.Key) && !f.rule.Spec().Keeps(key) {
+		if hasRow && f.rule.IsOtherSpelling(key, row.Key) {
 			misspelled = append(misspelled, key)
 		}
 	}

@@ -136,7 +136,7 @@ func (s *Scout) misspelledAmong(ctx context.Context, target *rediscache.Target, 
 		if err != nil {
 			return nil, err
 		}
-		found = append(found, misspelled...)
+		found = append(found, slices.DeleteFunc(misspelled, rule.Spec().Keeps)...)
 	}
 	return keysWhose(ctx, target, found, func(value mapping.Actual) bool { return isRemovable(rule, value) })
 }

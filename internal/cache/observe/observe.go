@@ -19,6 +19,11 @@ func RefillNeeded(cache, cause string) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Need: cause, Overflow: true, KeepsRows: true, Fill: true}
 }
 
+// RepeatsLeftOut records that some changes get no second delivery, so that a repair must look for the values of slow readers.
+func RepeatsLeftOut(cache string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache, Need: fsm.CauseRepeatsFull, Overflow: true}
+}
+
 // Gap records that a change was not delivered.
 func Gap(cache, cause string) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Miss: cause}

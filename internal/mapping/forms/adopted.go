@@ -112,7 +112,8 @@ func (x *Examiner) adoptedMembers(actual mapping.Actual) (members map[string]val
 	if actual.Type == mapping.TypeHash {
 		return fieldsOf(actual), WhyNoColumn
 	}
-	if x.m.Spec().Encoding != mapping.JSON && !IsPlaceholder(actual) {
+	isMark := len(actual.Value) <= len("null") && IsPlaceholder(actual) // a longer text is compared, because a column may hold it
+	if x.m.Spec().Encoding != mapping.JSON && !isMark {
 		return map[string]value{x.m.Spec().Columns[0].Field(): {kind: text, text: string(Unpacked(actual.Value)), bare: true}}, ""
 	}
 	document, why := documentOf(actual.Value)
