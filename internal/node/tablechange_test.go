@@ -234,9 +234,11 @@ func (c changing) heal(t *testing.T, s *shop) {
 	t.Helper()
 	if c.say != "" {
 		s.eventually(t, c.table+" says what changed", func() (string, bool) { return s.changed(c.table), strings.Contains(s.changed(c.table), c.say) })
-		if have := s.cached(t, c.table); !slices.Equal(have, c.before) {
-			t.Errorf("%s: the cache holds %q while the mapping does not fit its table", c.table, have)
+		waiting := slices.Clone(c.before)
+		if triggersNameRow := !c.swap && !strings.Contains(c.alter, "TO pk"); triggersNameRow {
+			waiting[0] = ""
 		}
+		s.caches(t, "while the mapping does not fit its table", c.table, waiting...)
 		if c.back != "" {
 			s.alter(t, c.table, c.back, false)
 		} else {

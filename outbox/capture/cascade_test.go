@@ -190,7 +190,12 @@ func TestCascade_WhoseRowsAreTooManyEndsInAReconciliation(t *testing.T) {
 
 	w.exec("DELETE FROM shops WHERE id = 1")
 	deletedAt := time.Now()
-	w.drain()
+
+	// With the race detector, the log needs minutes for a million events.
+	mark := w.task.Mark(sourceName)
+	if err := harness.Poll(10*time.Minute, "the log is read to its end", func() bool { return w.task.Drained(sourceName, mark) }); err != nil {
+		t.Fatal(err)
+	}
 	took := time.Since(deletedAt)
 	keys, needs := w.log.take()
 

@@ -132,23 +132,25 @@ func TestDeletedParents_ProveOnlyTheRowsThatReferToThem(t *testing.T) {
 	t.Parallel()
 	const readable = `,"encoding":"json","compare":["@"],"columns":[{"name":"id"},{"name":"name"},{"name":"city","as":"City"}]`
 	lines := ParentLine([]string{"city"}, []string{"Oslo"}) + ParentLine([]string{"name", "city"}, []string{"bob", "Rome"})
-	isOfRows := func(member string) bool { return member == "url" }
+	isOfRows := func(member string) bool { return member == "url" || member == "*" }
 	parents := NewDeletedParents(adopted(t, "u:{id}", readable), lines, isOfRows)
 
 	for value, want := range map[string]bool{
-		`{"id":7,"name":"ann","City":"Oslo"}`:                           true,
-		`{"id":7,"City":{"String":"Oslo","Valid":true}}`:                true,
-		`{"value":{"id":7,"City":"Oslo"},"expires":1}`:                  true,
-		`a:2:{s:2:"id";i:7;s:4:"City";s:4:"Oslo";}`:                     true,
-		`{"id":7,"name":"bob","City":"Rome"}`:                           true,
-		`{"id":7,"name":"ann","City":"Rome"}`:                           false,
-		`{"id":7,"name":"bob"}`:                                         false,
-		`{"id":7,"name":"Oslo","City":null}`:                            false,
-		`{"id":7,"City":"Oslo","url":"/7","deleted_at":null}`:           true,
-		`{"id":7,"City":"Oslo","unsaved":"text"}`:                       false,
-		`{"id":8,"City":"Oslo"}`:                                        false,
-		`{"City":"Oslo","step":2}`:                                      false,
-		"\x80\x05\x95" + `{"id":7,"name":"ann","City":"Oslo"}` + "\x94": false,
+		`{"id":7,"name":"ann","City":"Oslo"}`:                              true,
+		`{"id":7,"name":"ann","City":{"String":"Oslo","Valid":true}}`:      true,
+		`{"value":{"id":7,"name":"ann","City":"Oslo"},"expires":1}`:        true,
+		`a:3:{s:2:"id";i:7;s:4:"name";s:1:"a";s:4:"City";s:4:"Oslo";}`:     true,
+		`{"id":7,"name":"bob","City":"Rome"}`:                              true,
+		`{"id":7,"name":"ann","City":"Oslo","url":"/7","deleted_at":null}`: true,
+		`{"id":7,"name":"ann","City":"Rome"}`:                              false,
+		`{"id":7,"name":"bob"}`:                                            false,
+		`{"id":7,"name":"Oslo","City":null}`:                               false,
+		`{"id":7,"name":"ann","City":"Oslo","unsaved":"text"}`:             false,
+		`{"id":7,"name":"ann","City":"Oslo","page 2":"text"}`:              false,
+		`{"id":8,"name":"ann","City":"Oslo"}`:                              false,
+		`{"id":7,"City":"Oslo"}`:                                           false,
+		`{"name":"ann","City":"Oslo"}`:                                     false,
+		"\x80\x05\x95" + `{"id":7,"name":"ann","City":"Oslo"}`:             false,
 	} {
 		if got := parents.Prove("u:7", mapping.Actual{Type: mapping.TypeString, Value: []byte(value)}); got != want {
 			t.Errorf("%q: got %t, want %t", value, got, want)

@@ -64,7 +64,7 @@ func (d DeletedParents) Prove(key string, value mapping.Actual) bool {
 
 	// A draft can have the fields of a row too. Any further content that cached rows lack may exist only in Redis.
 	row, others := d.examiner.RowIn(key, value)
-	hasFormOfRows := !slices.ContainsFunc(others, func(member string) bool { return !d.isOfRows(member) })
+	hasFormOfRows := !slices.ContainsFunc(others, func(member string) bool { return member == forms.UnnamedMember || !d.isOfRows(member) })
 	if d.mapping.NeedsRow() {
 		hasFormOfRows = forms.IsOwn(d.mapping, key, value)
 	}

@@ -148,11 +148,14 @@ func (x *Examiner) showsRow(members map[string]value, row *mapping.Row) bool {
 
 var plainMember = regexp.MustCompile(`^[\pL_@$][\pL_.-]{0,30}\d{0,3}[\pL_]{0,10}$`)
 
+// UnnamedMember stands for any member whose name may be data.
+const UnnamedMember = "*"
+
 // shownNames returns the names of members in order, with a star for those that may be data, as the keys of a map are.
 func shownNames(members map[string]value) (names []string) {
 	for name := range members {
 		if !plainMember.MatchString(name) {
-			name = "*"
+			name = UnnamedMember
 		}
 		names = append(names, name)
 	}

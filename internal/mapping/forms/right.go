@@ -51,7 +51,8 @@ func (x *Examiner) HoldsRow(actual mapping.Actual) bool {
 }
 
 // RowIn returns the texts that a value has for the mapping's columns, by their names in lower case, and without those that are NULL.
-// It returns nil unless the value repeats each column of its key, which tells a cached row from other data with some of the same fields.
+// It returns nil unless the value repeats each column of its key, and has each that cannot be NULL. That tells a cached row from other data
+// with some of the same fields.
 // others has the members that are not among those columns and hold anything, in the form of [Inspection].Others.
 func (x *Examiner) RowIn(key string, actual mapping.Actual) (row map[string]string, others []string) {
 	tuple, fits := x.m.Parse(key)
@@ -66,6 +67,9 @@ func (x *Examiner) RowIn(key string, actual mapping.Actual) (row map[string]stri
 		delete(members, spec.Field())
 		if inner, isWrapped := nullable(member); isWrapped {
 			member = inner
+		}
+		if !exists && !x.m.Columns()[i].Nullable {
+			return nil, nil
 		}
 		if !exists || member.kind == null {
 			continue
