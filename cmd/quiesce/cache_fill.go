@@ -108,6 +108,9 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	return nil
 }
 
+// nearlyFullBytes is the free memory below which Redis may have been full a moment ago, because the buffers of its clients come and go.
+const nearlyFullBytes = 4 << 20
+
 // rowsWithoutRoom returns an error if a fill has left rows out because Redis is full. The fill counts such rows together with the
 // rows that have no value to write, so the state of Redis decides if the cache can have both.
 func (a *addition) rowsWithoutRoom(ctx context.Context, fill api.Reconciliation, cache api.Cache) error {
@@ -120,7 +123,7 @@ func (a *addition) rowsWithoutRoom(ctx context.Context, fill api.Reconciliation,
 		if err != nil {
 			return err
 		}
-		if isFull := target != nil && target.FreeBytes != nil && *target.FreeBytes == 0; !isFull {
+		if isFull := target != nil && target.FreeBytes != nil && *target.FreeBytes < nearlyFullBytes; !isFull {
 			return nil
 		}
 	}

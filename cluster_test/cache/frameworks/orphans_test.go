@@ -242,7 +242,7 @@ func TestAdopt_TemplatesThatDifferOnlyInTheirColumnAreBothSeen(t *testing.T) {
 	w.fill("user:r%d@example.test", account)
 	w.Must(t, `echo "caches: {users: {adopt: ['user:{username}', 'user:{email}', 'any:users']}}" >caches.yaml`)
 	w.want(w.surveyCommand()+" -f caches.yaml", 0, "user:{email} users 50 50 0 0", "user:{username} users 50 50 0 0", "!without a row")
-	w.want("quiesce apply --yes -f caches.yaml", 0, "!without a row", "!no key user:")
+	w.want("quiesce apply --yes -f caches.yaml", 0, "!will stay", "!no key user:")
 	w.await("quiesce cache status users --check", 0, "has had no key any:users", "!without a row")
 
 	w.exec("TRUNCATE shop.users")

@@ -239,7 +239,8 @@ func changedWithoutRoom(s *scene) string {
 	if strings.Contains(said, "cache rm") {
 		s.t.Errorf("the advice would remove a cache that existed before:\n%s", said)
 	}
-	s.eventually("the keys that exist to follow", func() bool { return strings.Contains(s.get("@:1"), "changed") })
+	s.exec("UPDATE @ SET note = 'changed' WHERE id = 2") // the first row has lost its key while the cache waited
+	s.eventually("the keys that exist to follow", func() bool { return strings.Contains(s.get("@:2"), "changed") })
 	s.makeRoom()
 	return s.judge(changedTable)
 }

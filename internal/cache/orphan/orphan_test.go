@@ -148,6 +148,7 @@ func TestDeletedParents_ProveOnlyTheRowsThatReferToThem(t *testing.T) {
 		`{"id":7,"name":"ann","City":"Oslo","unsaved":"text"}`:             false,
 		`{"id":7,"name":"ann","City":"Oslo","page 2":"text"}`:              false,
 		`{"id":8,"name":"ann","City":"Oslo"}`:                              false,
+		`{"id":7,"name":null,"City":"Oslo"}`:                               false,
 		`{"id":7,"City":"Oslo"}`:                                           false,
 		`{"name":"ann","City":"Oslo"}`:                                     false,
 		"\x80\x05\x95" + `{"id":7,"name":"ann","City":"Oslo"}`:             false,

@@ -112,7 +112,10 @@ func (x *Examiner) adoptedMembers(actual mapping.Actual) (members map[string]val
 	if actual.Type == mapping.TypeHash {
 		return fieldsOf(actual), WhyNoColumn
 	}
-	isMark := len(actual.Value) <= len("null") && IsPlaceholder(actual) // a longer text is compared, because a column may hold it
+
+	// An empty result in quotes or in a framework's wrapper is compared, because a column may hold that text.
+	inQuotes, _ := quoted(actual.Value[:min(len(actual.Value), len("null"))])
+	isMark := len(actual.Value) <= len("null") && inQuotes == "" && IsPlaceholder(actual)
 	if x.m.Spec().Encoding != mapping.JSON && !isMark {
 		return map[string]value{x.m.Spec().Columns[0].Field(): {kind: text, text: string(Unpacked(actual.Value)), bare: true}}, ""
 	}

@@ -68,10 +68,11 @@ func (x *Examiner) RowIn(key string, actual mapping.Actual) (row map[string]stri
 		if inner, isWrapped := nullable(member); isWrapped {
 			member = inner
 		}
-		if !exists && !x.m.Columns()[i].Nullable {
+		isNull := !exists || member.kind == null
+		if isNull && !x.m.Columns()[i].Nullable {
 			return nil, nil
 		}
-		if !exists || member.kind == null {
+		if isNull {
 			continue
 		}
 
