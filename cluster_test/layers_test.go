@@ -61,7 +61,7 @@ var owners = map[string][]string{
 	"github.com/robfig/cron/":           {"reconcile/schedule"},
 	"github.com/sony/gobreaker/":        {"outbox", "client/breaker"},
 	"github.com/tidwall/btree":          {"fsm"},
-	"golang.org/x/":                     {"cmd", "httpapi", "internal", "outbox", "reconcile", "transport", "client/internal/keytemplate", "cluster_test/kit/harness"},
+	"golang.org/x/":                     {"cmd", "httpapi", "internal", "outbox", "reconcile", "transport", "client/keycase", "cluster_test/kit/harness"},
 }
 
 // limit restricts a package further than its layer does.
@@ -76,8 +76,8 @@ var limits = map[string]limit{
 	"internal/cache/observe":  {silent: true, own: []string{"fsm"}},
 	"internal/cluster/access": {silent: true},
 	"internal/explain":        {silent: true, own: []string{"client/api", "internal/util/text"}},
-	"internal/mapping":        {silent: true, own: []string{"internal/util/secret", "internal/util/text", "internal/util/zone"}},
-	"internal/mapping/forms":  {silent: true, own: []string{"internal/mapping", "internal/util/secret"}},
+	"internal/mapping":        {silent: true, own: []string{"client/keycase", "client/secretname", "internal/util/secret", "internal/util/text", "internal/util/zone"}},
+	"internal/mapping/forms":  {silent: true, own: []string{"client/secretname", "internal/mapping", "internal/util/secret"}},
 	"internal/util/secret":    {silent: true, own: []string{"internal/util/text"}},
 	"internal/util/text":      {silent: true},
 

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/secretname"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/util/secret"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -478,7 +478,7 @@ func writeGuess(w io.Writer, key string, columns []mapping.Column, a attempt) {
 		if c.String {
 			line += ", string: true"
 		}
-		if secret.IsColumn(c.Name) && !slices.Contains(a.spec.PrimaryKey, c.Name) {
+		if secretname.IsColumn(c.Name) && !slices.Contains(a.spec.PrimaryKey, c.Name) {
 			line += ", mask: true"
 		}
 		line += "}"

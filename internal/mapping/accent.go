@@ -3,6 +3,8 @@ package mapping
 import (
 	"slices"
 	"strings"
+
+	"github.com/quiescehq/quiesce/client/keycase"
 )
 
 // The usual collations ignore accents as well as case, so a reader who asks for cafe caches the row Café. A change of that row
@@ -33,7 +35,7 @@ func (m *Mapping) lowerTuple(tuple []string) (lower []string) {
 		if lower == nil {
 			lower = slices.Clone(tuple)
 		}
-		lower[i] = lowerCase(tuple[i])
+		lower[i] = keycase.Lower(tuple[i])
 	}
 
 	if lower == nil || m.checkKeys(lower) != nil {
@@ -84,7 +86,7 @@ func (m *Mapping) IsOtherSpelling(key string, row []string) bool {
 	})
 }
 
-func plainSpelling(text string) string { return withoutAccents(lowerCase(text)) }
+func plainSpelling(text string) string { return keycase.WithoutAccents(keycase.Lower(text)) }
 
 // DeliveredKeysMax returns how many keys a delivery can have for one row. It includes another spelling of the row's shard.
 func (m *Mapping) DeliveredKeysMax() int {

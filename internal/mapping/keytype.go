@@ -11,6 +11,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/quiescehq/quiesce/client/keycase"
 )
 
 const (
@@ -257,12 +259,12 @@ func foldable(r rune) bool {
 // too, such as the Kelvin sign, because collations disagree on whether those are equal.
 func foldLower(s string) (text, reason string) {
 	for _, r := range s {
-		lower := lowerLetter(r)
+		lower := keycase.LowerLetter(r)
 		if lower != r && (!foldable(r) || unicode.ToUpper(lower) != r) {
 			return "", fmt.Sprintf("holds %q, whose lower case is not certain", r)
 		}
 	}
-	return lowerCase(s), ""
+	return keycase.Lower(s), ""
 }
 
 func (c Column) canonicalHex(s string) (text, reason string) {

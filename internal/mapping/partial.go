@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"github.com/quiescehq/quiesce/client/keycase"
 )
 
 // In mode invalidate a template may use only some key columns, or none. A tuple of such a mapping may be partial: it has
@@ -104,7 +106,7 @@ func (m *Mapping) LookupKey(columns []int, tuple []string) string {
 	parts := make([]string, len(columns))
 	for i, at := range columns {
 		if parts[i] = tuple[at]; m.keyColumns[at].anyCase {
-			parts[i] = lowerCase(parts[i])
+			parts[i] = keycase.Lower(parts[i])
 		}
 	}
 	return EncodeKey(parts)

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/util/secret"
+	"github.com/quiescehq/quiesce/client/secretname"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -58,7 +58,7 @@ func (m *Mapping) showActual(actual Actual) string {
 // HasSecretKey reports whether a column that identifies the rows or the keys looks secret. Reports then show no example of a row,
 // because its key and its value would both contain the secret.
 func (s Spec) HasSecretKey() bool {
-	return slices.ContainsFunc(slices.Concat(s.PrimaryKey, s.KeyColumns), secret.IsColumn)
+	return slices.ContainsFunc(slices.Concat(s.PrimaryKey, s.KeyColumns), secretname.IsColumn)
 }
 
 // Masks reports whether a part of the values must not be shown.

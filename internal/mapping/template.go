@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/quiescehq/quiesce/client/keycase"
 )
 
 const (
@@ -292,7 +294,7 @@ func (t template) escaped(i int) bool { return t.escapes && i+1 < len(t.parts) &
 func (t template) part(i int, tuple []string) string {
 	text := t.spellings[i].write(tuple[t.parts[i]])
 	if t.lower != nil && t.lower[i] {
-		text = lowerCase(text)
+		text = keycase.Lower(text)
 	}
 	if t.escaped(i) {
 		return escape(text, t.literals[i+1])

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/quiescehq/quiesce/client/keycase"
 )
 
 // aliasesMax limits the combinations of spellings for a key with several texts.
@@ -44,8 +46,8 @@ func (p part) spellingsOf(text string) []string {
 	if !p.isFreeText() {
 		return []string{text}
 	}
-	lower := lowerCase(text)
-	all := slices.Compact([]string{text, lower, withoutAccents(lower)})
+	lower := keycase.Lower(text)
+	all := slices.Compact([]string{text, lower, keycase.WithoutAccents(lower)})
 	mayBeInteger := p.spelling == "" && (p.inValue == nil || p.inValue.class == classInteger)
 	if !mayBeInteger {
 		return all

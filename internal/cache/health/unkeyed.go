@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/secretname"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/util/secret"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -75,7 +75,7 @@ func describeRow(columns, values []string) string {
 			continue
 		}
 
-		if secret.IsColumn(columns[i]) {
+		if secretname.IsColumn(columns[i]) {
 			parts[i] = text.Hidden
 		}
 		parts[i] = fmt.Sprintf("%s=%s", columns[i], parts[i])

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/client/secretname"
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
-	"github.com/quiescehq/quiesce/internal/util/secret"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -277,7 +277,7 @@ func (d *draft) masked(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
 	t := d.valueTables()[0]
 	columns = slices.Clone(columns)
 	for i, c := range columns {
-		columns[i].Mask = secret.IsColumn(c.Name) && !t.isKey(t.column(c.Name)) && !slices.Contains(d.spec.PrimaryKey, c.Name)
+		columns[i].Mask = secretname.IsColumn(c.Name) && !t.isKey(t.column(c.Name)) && !slices.Contains(d.spec.PrimaryKey, c.Name)
 	}
 	return columns
 }

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/secretname"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/util/secret"
 )
 
 // A cache stops when a migration changes the format of its values, and the next declaration accepts the new format. The two
@@ -87,7 +87,7 @@ func (d *draft) compareColumn(t valueTable, was mapping.Column) (c migratedColum
 	c.before = place{encoding: d.old.Encoding, list: listOf(*d.old, t), field: before.Field()}
 	c.after = place{encoding: d.spec.Encoding, list: listOf(d.spec, t), field: after.Field()}
 
-	hasSecretName := slices.ContainsFunc([]string{was.Name, now.Name, before.As, after.As}, secret.IsColumn)
+	hasSecretName := slices.ContainsFunc([]string{was.Name, now.Name, before.As, after.As}, secretname.IsColumn)
 	c.isSecret = hasSecretName || before.Mask || after.Mask
 	return c, true
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/client/secretname"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/util/secret"
 )
 
 // valueTable is a table whose columns are in the values: the cache's own, an embedded one, or that of a parent.
@@ -191,7 +191,7 @@ func (t valueTable) isKey(c mapping.Column) bool {
 func (t valueTable) looksSecret(c mapping.Column) bool {
 	isFreeText := c.Collation != "" && c.Base() != "enum" && c.Base() != "set"
 	canHoldSecret := isFreeText || c.Kind == mapping.KindBinary || c.Kind == mapping.KindJSON || c.Base() == "uuid"
-	return canHoldSecret && !t.isKey(c) && secret.IsColumn(c.Name)
+	return canHoldSecret && !t.isKey(c) && secretname.IsColumn(c.Name)
 }
 
 // hasFloat leaves out an embedded table that is spelled out, because exports have such tables without a codec.

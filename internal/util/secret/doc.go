@@ -1,4 +1,4 @@
-// Package secret decides which columns look secret, and what may be shown of the keys of Redis and of the errors of Redis and MySQL.
+// Package secret decides what may be shown of the keys of Redis and of the errors of Redis and MySQL.
 //
 // A key can contain a token, the id of a session or an address. The survey and the status of a cache use the same rules for their
 // examples. These rules are guesses from names and lengths, and do not replace access rights.
