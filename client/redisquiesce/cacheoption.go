@@ -58,7 +58,7 @@ func GuardPrefix(prefix string) CacheOption { return func(o *cacheOptions) { o.g
 func LeaseFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.lease = d } }
 
 // WaitFor sets how long callers wait for another process's load, or for a token, before they load the value themselves:
-// 3 s by default, and at most a third of the time that a caller has. The caller that starts that load waits for it.
+// 3 s by default. A caller with a deadline waits for another process's load for at most a tenth of its time.
 func WaitFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.wait = d } }
 
 // LoadFor limits one load: 10 s by default. No caller's context ends a load, because others may wait for it. If a loader

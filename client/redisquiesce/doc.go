@@ -74,8 +74,8 @@
 //	   (TestFetch_WhoComesAfterAnInvalidateDoesNotJoinAnOlderLoad) FetchAfter returns nothing older than the event.
 //	   (TestFetchAfter_TakesWhatTheEventHasReachedAndLoadsElse)
 //	C3 One loads, the others wait, in one process and in all. (TestFetch_AStampedeOfThreeProcessesLoadsOnce) A caller
-//	   that has waited for WaitFor loads by itself and stores nothing.
-//	   (TestFetch_WhoHasWaitedLongEnoughLoadsAndFillsNothing) slowloader.go says when it still takes the other result.
+//	   that has waited for WaitFor, or for a tenth of its time, loads by itself and stores nothing.
+//	   (TestFetch_WhoHasWaitedLongEnoughLoadsAndFillsNothing, TestPatience_LoaderBeginsWithNineTenthsOfItsCallersTime)
 //	C4 No lease remains of a load that failed, panicked or was canceled. (TestFetch_AFailedLoadGivesTheLeaseBack,
 //	   TestFetch_WhatNobodyWaitsForIsGivenUp)
 //	C5 A reader never shortens the life of a guard. (TestCache_AGuardNeverLivesShorterBecauseOfAReader)

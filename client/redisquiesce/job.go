@@ -24,9 +24,8 @@ type job struct {
 	tasks      []*task
 	loadBatch  batchLoader // may be nil
 	began      time.Time
-	waitUntil  time.Time // for the leases of others
-	needsExtra bool      // it runs only with a slot of the extra loads
-	silence    error     // of Redis during its owner's lookup, or nil
+	needsExtra bool  // it runs only with a slot of the extra loads
+	silence    error // of Redis during its owner's lookup, or nil
 
 	values      *detached             // nil if it is inline
 	cancel      context.CancelFunc    // nil if it is inline, or has not started
@@ -36,15 +35,17 @@ type job struct {
 	outage      error                 // of its latest load
 
 	// These contexts are signals, which the functions below give. Only its owner waits for an exclusive job, which is private or abandoned.
-	done, overtaken, private, exclusive, leasingStopped              context.Context
-	markDone, markOvertaken, markPrivate, markExclusive, stopLeasing context.CancelFunc
+	done, private, exclusive, leasingStopped          context.Context
+	markDone, markPrivate, markExclusive, stopLeasing context.CancelFunc
 
 	// These are guarded by Cache.mu.
 	callers   int
-	deadline  time.Time // the earliest deadline of the callers, or zero
-	leased    []request // that it is loading now
-	extra     bool      // it has a slot of the extra loads
-	keptUntil time.Time // it goes on without callers until then
+	deadline  time.Time     // the earliest deadline of the callers, or zero
+	waitUntil time.Time     // for the leases of others
+	patience  time.Duration // the least of its callers, which the reads of its loader inherit
+	leased    []request     // that it is loading now
+	extra     bool          // it has a slot of the extra loads
+	keptUntil time.Time     // it goes on without callers until then
 }
 
 // task is the part of a job for one key. Only the job changes it, and callers read the result when the job is done.
@@ -54,17 +55,14 @@ type task struct {
 	next   step
 	waiter waiter
 	result result
-	rival  *task // its copy in the job's rival, or nil
 
-	hasWaited    bool      // Redis has told it to wait for another reader
 	leasedAt     time.Time // when it asked for the lease that it has got, or zero
 	needsPrimary bool      // see FromPrimary
 }
 
 func (c *Cache) newJob() *job {
-	j := &job{cache: c, id: newLeaseID(), began: time.Now(), waitUntil: time.Now().Add(c.o.wait)}
+	j := &job{cache: c, id: newLeaseID(), began: time.Now(), waitUntil: time.Now().Add(c.o.wait), patience: endlessPatience}
 	j.done, j.markDone = context.WithCancel(context.Background())
-	j.overtaken, j.markOvertaken = context.WithCancel(context.Background())
 	j.private, j.markPrivate = context.WithCancel(context.Background())
 	j.exclusive, j.markExclusive = context.WithCancel(j.private)
 	j.leasingStopped, j.stopLeasing = context.WithCancel(context.Background())
@@ -77,7 +75,6 @@ func (r *reader) newJob(ctx context.Context, batch []*lookup) *job {
 	j := r.cache.newJob()
 	j.loadBatch = r.loadBatch
 	j.redisSilent = r.redisSilent
-	j.waitUntil = r.waitUntil
 	j.needsExtra = first.needsRefresh()
 	if isSilence(first.err) {
 		j.silence = first.err

@@ -57,17 +57,19 @@ func (j *job) run(ctx context.Context) {
 		if poll == 0 && mayHaveArrived {
 			continue
 		}
-		if len(j.at(stepLease)) == 0 || time.Now().After(j.waitUntil) {
+
+		// The pause grows with the wait, so that it adds little to a load of any length.
+		interval := pollMin + rand.N(min(pollMax, 1+time.Since(j.began)/pollPart))
+		if len(j.at(stepLease)) == 0 || !j.mayWait(interval) {
 			break
 		}
-		_ = j.pauseBeforePoll(leasing) // the loop looks at the context
+		_ = pause(leasing, interval) // the loop looks at the context
+	}
+
+	if len(j.at(stepLease)) > 0 {
+		j.spendPatience(time.Since(j.began))
 	}
 	j.loadDirectly(ctx)
-}
-
-// pauseBeforePoll grows with the wait, so that it adds little to a load of any length.
-func (j *job) pauseBeforePoll(ctx context.Context) error {
-	return pause(ctx, pollMin+rand.N(min(pollMax, 1+time.Since(j.began)/pollPart)))
 }
 
 func requestsOf(tasks []*task) []request {
@@ -110,7 +112,6 @@ func (j *job) lease(ctx context.Context, isFirst bool) (mayHaveArrived bool) {
 			a := answers[2*i]
 			handed, wasHanded := t.waiter.update(answers[2*i+1].queue, t.leaseID(j.id), sentAt)
 			mayHaveArrived = mayHaveArrived || a.word == wordBehind || a.word == wordLease
-			t.hasWaited = t.hasWaited || a.word == wordWait || a.word == wordBehind
 
 			switch {
 			case a.word == wordHit:
@@ -254,7 +255,7 @@ func (j *job) load(ctx context.Context, tasks []*task, count *atomic.Uint64) boo
 		}
 
 		// A loader may ignore its context, and must not go through a whole batch for nobody.
-		if err != nil || ctx.Err() != nil || j.overtaken.Err() != nil {
+		if err != nil || ctx.Err() != nil {
 			return false
 		}
 	}
@@ -326,8 +327,6 @@ func (j *job) loadDirectly(ctx context.Context) {
 		return
 	}
 
-	defer j.startRival(ctx, tasks)()
-
 	if !c.hasSlot(ctx) && !c.bypasses(ctx) {
 		select {
 		case c.direct <- struct{}{}:
@@ -336,8 +335,6 @@ func (j *job) loadDirectly(ctx context.Context) {
 			free := sync.OnceFunc(func() { <-c.direct })
 			defer free()
 			defer context.AfterFunc(j.exclusive, free)()
-		case <-j.overtaken.Done():
-			return
 		case <-ctx.Done():
 		}
 		if j.outage = context.Cause(ctx); j.outage != nil {

@@ -32,7 +32,6 @@ func (j *job) abandon(key string) {
 func (j *job) awaitOverdue(ctx context.Context) {
 	select {
 	case <-j.done.Done():
-	case <-j.overtaken.Done():
 	case <-j.private.Done():
 	case <-ctx.Done():
 	case <-time.After(overdueWaitFactor * j.cache.o.load):

@@ -5,7 +5,7 @@ package redisquiesce
 //  1. Look up (lookup.go). One round trip reads all keys, and a hit ends here. The misses go to a job (job.go), which takes the other
 //     steps (lease.go). Callers of one process that miss the same key share its job.
 //  2. Lease. The job asks Redis for a lease on each key. While another job has that lease, it polls. If Redis fails, or the wait gets
-//     too long, it loads without a lease and stores nothing. After a wait, it can still take the other job's result (slowloader.go).
+//     too long, it loads without a lease and stores nothing. slowloader.go says how long it waits.
 //  3. Load (scope.go). The loader runs in a scope, which records its queries and its reads of other caches.
 //  4. Store. Every invalidation cancels the lease, and Redis refuses a value without one. So a value that was read before a change is
 //     never stored after it.
@@ -84,6 +84,7 @@ type reader struct {
 	hasVerdict   bool          // a loader has an error that no stale value may hide
 	lateHits     int           // keys of its last batch that others had stored meanwhile
 	redisTime    time.Duration // Redis's part of the time of this round, or 0 without a deadline
+	patience     time.Duration // how long the call may wait for other instances
 	waitUntil    time.Time     // for the leases of others, in this round
 	refreshUntil time.Time     // from then on it takes stale values; zero before it has met one
 }
@@ -169,7 +170,9 @@ func (r *reader) lookUp(ctx context.Context, lookups []lookup, entries []entry) 
 // load takes the misses of one round through the other steps. A miss that it leaves unserved needs another round.
 func (r *reader) load(ctx context.Context, misses []*lookup) error {
 	c := r.cache
-	r.waitUntil = time.Now().Add(min(c.o.wait, cmp.Or(r.redisTime, c.o.wait)))
+	first := misses[0]
+	r.patience = first.patienceIn(ctx) - time.Since(first.calledAt)
+	r.waitUntil = time.Now().Add(min(c.o.wait, r.patience))
 
 	var missing, stale []*lookup
 	for _, l := range misses {
@@ -249,6 +252,7 @@ func (r *reader) await(ctx context.Context, batch []*lookup) error {
 	tasks, jobs := c.assign(ctx, batch, own)
 	for _, j := range jobs {
 		defer j.leave(j == own)
+		j.limitWait(r.waitUntil, r.patience)
 
 		// Each caller must keep enough of its time for a load without Redis.
 		if deadline, limited := ctx.Deadline(); limited {
@@ -286,7 +290,6 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 
 		select {
 		case <-t.job.done.Done():
-		case <-t.job.overtaken.Done():
 		case <-t.job.exclusive.Done():
 			t.job.awaitOverdue(ctx)
 		case <-maybeCycle:
@@ -295,9 +298,8 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 		}
 	}
 
-	joined := t.job
-	if t = t.winner(isOwner); t == nil {
-		return joined.running.Load().explain(context.Cause(ctx))
+	if t.job.done.Err() == nil {
+		return t.job.running.Load().explain(context.Cause(ctx))
 	}
 
 	r.redisSilent = r.redisSilent || (isOwner && t.job.redisSilent)
@@ -315,9 +317,8 @@ func (r *reader) take(ctx context.Context, l *lookup, t *task, isOwner bool) err
 	}
 	l.served = &e
 
-	// A value that may be incomplete must hide neither a better one nor a closed connection.
-	hasBetterValue := l.needsRefresh() || joined.overtaken.Err() != nil
-	if (e.canceled && hasBetterValue) || (e.cutOff && joined.loan.IsBorrowed()) {
+	// A value that may be incomplete must hide neither the stale one nor a closed connection.
+	if (e.canceled && l.needsRefresh()) || (e.cutOff && t.job.loan.IsBorrowed()) {
 		e.outage = true
 		return context.DeadlineExceeded
 	}

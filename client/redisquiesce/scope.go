@@ -30,7 +30,8 @@ type scope struct {
 	cache    *Cache
 	parent   *scope
 	requests []request
-	extra    bool // it is an extra load, or a part of one
+	extra    bool      // it is an extra load, or a part of one
+	deadline time.Time // of the loader's context
 
 	statements  *statement.Trace
 	observe     statement.Observer
@@ -143,7 +144,8 @@ func (c *Cache) openScope(ctx context.Context, requests []request) (context.Cont
 
 // call runs the loader within its time limit, and returns its panic as an error.
 func (s *scope) call(ctx context.Context, load batchLoader) (entries []entry, err error) {
-	ctx, end := watch(ctx, s.cache.o.load, s.requests[0].job.hasOwnersLoader())
+	watched, end := watch(ctx, s.cache.o.load, s.requests[0].job.hasOwnersLoader())
+	s.deadline, _ = watched.Context.Deadline()
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %v\n%s", errPanic, p, debug.Stack())
@@ -160,7 +162,7 @@ func (s *scope) call(ctx context.Context, load batchLoader) (entries []entry, er
 			})
 		}
 	}()
-	return load(ctx, s.requests)
+	return load(watched, s.requests)
 }
 
 // isOutage reports whether a loader has failed because its source is unavailable. Any other error is its verdict on the row, such as

@@ -3,7 +3,6 @@ package redisquiesce_test
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -176,43 +175,11 @@ func TestWaiter_RemembersNothingOfItsCanceledLoad(t *testing.T) {
 			return fallback, nil
 		}, redisquiesce.AllowStale(time.Minute))
 
-		if n, err := numbers.Get(ctx, 1); n != 7 && !errors.Is(err, context.DeadlineExceeded) {
+		// The waiter's first read returns its own loader's fallback, as it would without a cache.
+		if n, err := numbers.Get(ctx, 1); err != nil {
 			return n, err
 		}
 		return numbers.Get(ctx, 1)
 	}, own)
 	s.wantResult(waiter, "7", "the waiter's second read")
-}
-
-// newImpatientContest has a waiter that has begun its own load.
-func newImpatientContest(t *testing.T, own ownLoad, loadFor time.Duration) (c *contest, result <-chan fetched) {
-	connect := oneServer(t)
-	c = &contest{store: store{T: t, client: connect()}}
-	rdb := connect()
-	t.Cleanup(func() { _, _ = rdb.Close(), c.client.Close() })
-	rdb.AddHook(&c.polls)
-	c.cache = newCache(t, rdb, redisquiesce.WaitFor(10*time.Millisecond), redisquiesce.LoadFor(loadFor), redisquiesce.LeaseFor(time.Hour))
-	c.giveLeaseTo("a stranger")
-
-	result = c.beginGet(newCounters(t, c.cache, "n:{id}", own.load))
-	c.wait("the waiter's own load", own.began)
-	return c, result
-}
-
-// The timeout may have closed the caller's connection.
-func TestWaiter_GetsTheTimeoutOfItsOwnLoadInsteadOfAHandover(t *testing.T) {
-	t.Parallel()
-	c, result := newImpatientContest(t, newOwnLoad(), 3*time.Second)
-	c.beginLoad(7)()
-	if got := <-result; !errors.Is(got.err, context.DeadlineExceeded) {
-		t.Errorf("the waiter has got %v, want the timeout", got)
-	}
-}
-
-func TestWaiter_KeepsNoLeaseDuringItsOwnLoad(t *testing.T) {
-	t.Parallel()
-	c, _ := newImpatientContest(t, newOwnLoad(), time.Hour)
-
-	c.do("HSET", cacheGuardOf("n:1"), "x", 0)
-	harness.Until(t, "the expired lease to be taken and released", func() bool { return c.do("HEXISTS", cacheGuardOf("n:1"), "l") == int64(0) })
 }

@@ -120,7 +120,7 @@ func (w *slowWorld) pausingAmidRows(pinned *sql.Conn) loader {
 	}
 }
 
-// overtake lets another instance store 7 while the loader pauses, and returns when the loader's instance has seen that value.
+// overtake lets another instance store 7 while the loader pauses, and returns then.
 func (w *slowWorld) overtake(ctx context.Context, read read, load loader) (waiter <-chan fetched) {
 	s := store{T: w.T}
 	begin := func(ctx context.Context, cache *redisquiesce.Cache, load loader) <-chan fetched {
@@ -143,7 +143,6 @@ func (w *slowWorld) overtake(ctx context.Context, read read, load loader) (waite
 
 	waiter = begin(ctx, w.cache, load)
 	s.wantResult(holder, "7", "the other instance")
-	harness.Until(w.T, "the waiter's instance to see the value", func() bool { return w.cache.Stats().Hits > 0 })
 	return waiter
 }
 
@@ -230,15 +229,14 @@ func TestSlowLoader_ThatOutlastsItsCallerIsRefusedThatCallersConnection(t *testi
 			defer timeIsUp()
 			var errPool, errPinned error
 			returned := make(chan struct{})
-			waiter := w.overtake(ctx, read, func(ctx context.Context, id int) (int64, error) {
+			_, _ = read(ctx, t, w.cache, "n:", func(ctx context.Context, id int) (int64, error) {
 				defer close(returned)
+				timeIsUp()
 				_, _ = w.pausingAfter(w.pool)(ctx, id)
 				_, errPool = selectSeven(ctx, w.pool)
 				_, errPinned = selectSeven(ctx, pinned)
 				return 0, nil
 			})
-			timeIsUp()
-			<-waiter
 
 			close(w.goesOn)
 			<-returned
