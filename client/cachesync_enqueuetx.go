@@ -3,10 +3,10 @@ package client
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 	"strings"
 	"sync"
 
@@ -24,7 +24,7 @@ const (
 	outboxInsert = "INSERT INTO quiesce_outbox (mapping, pk, old_key, new_key) VALUES "
 )
 
-// ErrNoTransaction means that a call that belongs in a transaction was given a pool.
+// ErrNoTransaction means that a call that belongs in a transaction was given a pool, or a connection without one.
 var ErrNoTransaction = errors.New("client: the call needs the transaction that changes the rows")
 
 // Execer runs statements in a transaction. It is a sql.Tx, or a sql.Conn on which a transaction was begun.
@@ -32,18 +32,23 @@ type Execer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
 
-// isPool reports whether each statement is certain to be committed at once. That is known only of the pools of database/sql, this
-// package, sqlx and GORM: another type that embeds a pool may send its statements to a transaction.
-func isPool(db Execer) bool {
-	switch fmt.Sprintf("%T", db) {
-	case "*sql.DB", "*sqlx.DB":
-		return true
-	case "*gorm.PreparedStmtDB":
-		inner, _ := reflect.ValueOf(db).Elem().FieldByName("ConnPool").Interface().(Execer)
-		return isPool(inner)
+// checkTransaction returns ErrNoTransaction if each statement is committed at once. A type that cannot commit may be a pool, or may send
+// its statements to a transaction, so the server is asked: a savepoint outlives its statement only in a transaction.
+func checkTransaction(ctx context.Context, tx Execer) error {
+	if _, canCommit := tx.(driver.Tx); canCommit {
+		return nil
 	}
-	_, isOwn := db.(*DB)
-	return isOwn
+
+	_, err := tx.ExecContext(ctx, "SAVEPOINT quiesce")
+	if err == nil {
+		_, err = tx.ExecContext(ctx, "RELEASE SAVEPOINT quiesce")
+	}
+
+	// MySQL cannot prepare these statements, so a pool that prepares all of them fails earlier.
+	if n := mysqlerr.Number(err); n == mysqlerr.NoSavepoint || n == mysqlerr.NotPreparable {
+		return fmt.Errorf("%w, and got a %T without one", ErrNoTransaction, tx)
+	}
+	return err
 }
 
 // EnqueueTx writes events into the outbox table of the transaction's own database, without contacting the cluster. The
@@ -52,12 +57,10 @@ func isPool(db Execer) bool {
 // never waits and is optional. source is the cluster's name for the server.
 //
 // The rows are new, so no other transaction waits for them. CacheKeys are ignored: invalidate them after the commit.
-// A pool is refused with ErrNoTransaction, because its events could be delivered before the rows have changed.
+//
+// Outside a transaction, EnqueueTx returns ErrNoTransaction, because the events could be delivered before the rows have changed, or be
+// lost in a crash. It writes the events all the same, because the rows may be committed already.
 func (c *Client) EnqueueTx(ctx context.Context, tx Execer, source string, changes ...Change) (committed func(), err error) {
-	if isPool(tx) {
-		return nil, fmt.Errorf("%w, and EnqueueTx got a %T: pass that transaction (with GORM, its Statement.ConnPool), "+
-			"or call Enqueue after the commit", ErrNoTransaction, tx)
-	}
 	if source != "" && !sourceName.MatchString(source) {
 		return nil, fmt.Errorf("%w: source %q", ErrConfig, source)
 	}
@@ -69,7 +72,7 @@ func (c *Client) EnqueueTx(ctx context.Context, tx Execer, source string, change
 		return nil, err
 	}
 	once := sync.OnceFunc(func() { c.nudges.nudge(source) })
-	ctx = context.WithValue(ctx, commitKey{}, func(watched string) {
+	reported := context.WithValue(ctx, commitKey{}, func(watched string) {
 		if watched != "" {
 			c.nudges.nudge(watched)
 		}
@@ -77,10 +80,19 @@ func (c *Client) EnqueueTx(ctx context.Context, tx Execer, source string, change
 	for len(rows) > 0 {
 		n := min(len(rows), txRowsMax)
 		statement, args := outboxRows(rows[:n])
-		if _, err := tx.ExecContext(ctx, statement, args...); err != nil {
+		if _, err := tx.ExecContext(reported, statement, args...); err != nil {
 			return nil, fmt.Errorf("enqueue %d events in a transaction: %w", len(rows), withSetup(err))
 		}
 		rows = rows[n:]
+	}
+
+	switch err := checkTransaction(ctx, tx); {
+	case errors.Is(err, ErrNoTransaction):
+		once()
+		return nil, fmt.Errorf("%w. The events are recorded, but pass the transaction to EnqueueTx, or call Enqueue after the commit. "+
+			"With GORM, pass the transaction's Statement.ConnPool; under SkipDefaultTransaction, a hook has one only within db.Transaction", err)
+	case err != nil:
+		return nil, fmt.Errorf("enqueue %d events in a transaction: %w", len(changes), err)
 	}
 	return once, nil
 }
@@ -90,13 +102,24 @@ func (a *App) EnqueueTx(ctx context.Context, tx Execer, source string, changes .
 	return a.client.EnqueueTx(ctx, tx, source, changes...)
 }
 
+// CreateOutboxTables creates the tables for EnqueueTx and InTx in the database of db, unless they exist. Call it with your own migrations,
+// so that a database for development or tests needs no node. The account needs CREATE, and MySQL commits an open transaction.
+func CreateOutboxTables(ctx context.Context, db Execer) error {
+	for _, statement := range api.OutboxTables() {
+		if _, err := db.ExecContext(ctx, statement); err != nil {
+			return fmt.Errorf("create the outbox tables: %w", err)
+		}
+	}
+	return nil
+}
+
 // withSetup adds the remedy to an error that means that one of Quiesce's tables is missing, or closed to the application.
 func withSetup(err error) error {
 	if n := mysqlerr.Number(err); n != mysqlerr.NoTable && n != mysqlerr.TableDenied {
 		return err
 	}
-	return fmt.Errorf(`%w; set the outbox up with "quiesce-node add --outbox", and grant the application INSERT on quiesce_outbox and `+
-		"quiesce_fence (docs/outbox.md). A cache that follows the binary log needs no such call", err)
+	return fmt.Errorf(`%w; create the tables in your migrations with client.CreateOutboxTables, or with "quiesce-node add --outbox", and `+
+		"grant the application INSERT on quiesce_outbox and quiesce_fence (docs/outbox.md). A cache that follows the binary log needs no such call", err)
 }
 
 func outboxRows(rows []*dirtyRow) (statement string, args []any) {

@@ -86,8 +86,8 @@ func (p *Prepared) Source() string { return p.fence.Source }
 
 // Fence executes the first statement of the transaction. After any error, such as ErrPreparedLost, roll back.
 func (p *Prepared) Fence(ctx context.Context, tx Execer) error {
-	if isPool(tx) {
-		return fmt.Errorf("%w, and Fence got a %T: pass that transaction, or call InTx", ErrNoTransaction, tx)
+	if err := checkTransaction(ctx, tx); err != nil {
+		return fmt.Errorf("fence %s: %w; pass the transaction, or call InTx", p.id, err)
 	}
 	_, err := tx.ExecContext(ctx, "INSERT INTO "+p.fence.Table+" (id) VALUES (?)", p.fence.ID)
 	switch {

@@ -7,10 +7,12 @@ import (
 
 // Error numbers that MySQL and MariaDB share.
 const (
-	NoColumn    = 1054
-	Duplicate   = 1062
-	TableDenied = 1142
-	NoTable     = 1146
+	NoColumn      = 1054
+	Duplicate     = 1062
+	TableDenied   = 1142
+	NoTable       = 1146
+	NotPreparable = 1295
+	NoSavepoint   = 1305
 )
 
 // Number returns the field Number of the first error in the chain that has one, or 0.

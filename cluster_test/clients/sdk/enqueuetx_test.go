@@ -18,16 +18,6 @@ import (
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
-// The tables, as `quiesce source tables` prints them.
-const (
-	outboxTable = `CREATE TABLE quiesce_outbox (id BIGINT UNSIGNED NOT NULL AUTO_INCREMENT PRIMARY KEY,
-		mapping VARCHAR(63) CHARACTER SET ascii COLLATE ascii_bin NOT NULL, pk TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL,
-		old_key TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL, new_key TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL,
-		created_at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3)) ENGINE=InnoDB`
-	fenceTableSchema = `CREATE TABLE quiesce_fence (id VARCHAR(64) CHARACTER SET ascii COLLATE ascii_bin NOT NULL PRIMARY KEY,
-		probe TINYINT NOT NULL DEFAULT 0, created_at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3)) ENGINE=InnoDB`
-)
-
 // txWorld is a dbWorld with the tables for events.
 type txWorld struct{ dbWorld }
 
@@ -35,8 +25,7 @@ func newTxWorld(t *testing.T) txWorld {
 	t.Helper()
 	w := txWorld{newDBWorld(t)}
 	must(t, w.cluster.PutMapping("orders"))
-	w.exec(w.plain, outboxTable)
-	w.exec(w.plain, fenceTableSchema)
+	must(t, client.CreateOutboxTables(t.Context(), w.plain))
 	return w
 }
 
@@ -122,19 +111,21 @@ func TestEnqueueTx_OthersNudgeByHandAndWithoutHarm(t *testing.T) {
 	committed()
 }
 
-func TestEnqueueTx_RefusesAPoolAndTakesAConnectionWithATransaction(t *testing.T) {
+func TestEnqueueTx_RefusesEveryPoolButRecordsItsEventAndTakesAConnectionWithATransaction(t *testing.T) {
 	pool.Parallel(t)
 	w := newTxWorld(t)
-	for _, db := range []client.Execer{w.db, w.db.DB, w.plain} {
+	conn, err := w.db.Conn(t.Context())
+	must(t, err)
+	defer conn.Close()
+
+	pools := []client.Execer{w.db, w.db.DB, w.plain, struct{ *sql.DB }{w.plain}, &countingExecer{inner: w.plain}, conn}
+	for _, db := range pools {
 		_, err := w.app.EnqueueTx(t.Context(), db, quiescetest.Source, order(1))
 		if !errors.Is(err, client.ErrNoTransaction) || !strings.Contains(err.Error(), "call Enqueue") {
 			t.Errorf("a %T gets the error %v, want one that names Enqueue", db, err)
 		}
 	}
 
-	conn, err := w.db.Conn(t.Context())
-	must(t, err)
-	defer conn.Close()
 	_, err = conn.ExecContext(t.Context(), "BEGIN")
 	must(t, err)
 	_, err = w.app.EnqueueTx(t.Context(), conn, quiescetest.Source, order(2))
@@ -142,8 +133,9 @@ func TestEnqueueTx_RefusesAPoolAndTakesAConnectionWithATransaction(t *testing.T)
 	_, err = conn.ExecContext(t.Context(), "COMMIT")
 	must(t, err)
 
-	if rows := w.outbox(); !slices.Equal(rows, []string{`orders ["2"] - -`}) {
-		t.Errorf("the outbox has %q, want only the event of the connection", rows)
+	want := append(slices.Repeat([]string{`orders ["1"] - -`}, len(pools)), `orders ["2"] - -`)
+	if rows := w.outbox(); !slices.Equal(rows, want) {
+		t.Errorf("the outbox has %q, want %q", rows, want)
 	}
 }
 

@@ -1,35 +1,14 @@
 package mysql
 
-import "strings"
+import (
+	"strings"
 
-// OutboxTables has the statements that create the outbox tables in the application's schema. They are the same for
-// MySQL and MariaDB, and may be repeated. Nodes never execute them, and their accounts have no right to.
-var OutboxTables = []string{
-	`CREATE TABLE IF NOT EXISTS quiesce_outbox (
-  id BIGINT UNSIGNED NOT NULL AUTO_INCREMENT PRIMARY KEY,
-  mapping VARCHAR(63) CHARACTER SET ascii COLLATE ascii_bin NOT NULL,
-  pk TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL,
-  old_key TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL,
-  new_key TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL,
-  created_at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3)
-) ENGINE=InnoDB COMMENT='rows for the Quiesce relay, which deletes them'`,
-	`CREATE TABLE IF NOT EXISTS quiesce_refused (
-  refused_id BIGINT UNSIGNED NOT NULL AUTO_INCREMENT PRIMARY KEY,
-  id BIGINT UNSIGNED NOT NULL,
-  mapping VARCHAR(63) CHARACTER SET ascii COLLATE ascii_bin NOT NULL,
-  pk TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL,
-  old_key TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL,
-  new_key TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL,
-  created_at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3),
-  reason VARCHAR(500) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL,
-  refused_at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3)
-) ENGINE=InnoDB COMMENT='outbox rows that the Quiesce relay cannot accept'`,
-	`CREATE TABLE IF NOT EXISTS quiesce_fence (
-  id VARCHAR(64) CHARACTER SET ascii COLLATE ascii_bin NOT NULL PRIMARY KEY,
-  probe TINYINT NOT NULL DEFAULT 0,
-  created_at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3)
-) ENGINE=InnoDB COMMENT='fences of transactions that Quiesce was told of before'`,
-}
+	"github.com/quiescehq/quiesce/client/api"
+)
+
+// OutboxTables has the statements that create the outbox tables in the application's schema. Nodes never
+// execute them, and their accounts have no right to.
+var OutboxTables = api.OutboxTables()
 
 var outboxTableNames = []string{"quiesce_outbox", "quiesce_refused", "quiesce_fence"}
 
