@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"database/sql/driver"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,7 +13,7 @@ import (
 )
 
 // ErrPK means that a primary key is of a type that a key cannot have.
-var ErrPK = errors.New("client: a primary key is an integer, a string, or a slice of these")
+var ErrPK = errors.New("client: a primary key is an integer, a string, a UUID, or a slice of these")
 
 // EventToken is the position of an event in the order of all changes.
 type EventToken = api.EventToken
@@ -20,7 +21,8 @@ type EventToken = api.EventToken
 // Enqueue reports that rows have changed, so that their cache keys may be stale. Call it after the commit. If it
 // returns no error, the cluster will update the cache, even if this process ends. Tokens are in the order of pks.
 //
-// A pk is an integer, a string in MySQL's form, or for a composite key a slice of these in primary-key order.
+// A pk is an integer, a string in MySQL's form, a type that the driver sends as one of these, such as a UUID, or for a composite key a
+// slice of them in primary-key order.
 // Concurrent calls share requests. If ctx ends first or the cluster is away, ErrUnavailable means that the events were
 // not sent, and ErrOutcomeUnknown that they may have been accepted. [App.Sync] keeps events through an outage.
 func (c *Client) Enqueue(ctx context.Context, mapping string, pks ...any) ([]EventToken, error) {
@@ -69,6 +71,14 @@ func encodePK(pk any) ([]json.RawMessage, error) {
 }
 
 func encodePart(v reflect.Value) (json.RawMessage, error) {
+	// The column has what the driver sends. Bytes stay refused, because they do not show whether the column has them or a text of them.
+	if v.IsValid() {
+		switch sent, _ := driver.DefaultParameterConverter.ConvertValue(v.Interface()); sent.(type) { // it is nil after an error
+		case string, int64:
+			v = reflect.ValueOf(sent)
+		}
+	}
+
 	var text string
 	switch {
 	case v.Kind() == reflect.String:
@@ -78,7 +88,7 @@ func encodePart(v reflect.Value) (json.RawMessage, error) {
 	case v.IsValid() && v.CanUint():
 		text = strconv.FormatUint(v.Uint(), 10)
 	default:
-		return nil, fmt.Errorf("%w: got %v", ErrPK, v)
+		return nil, fmt.Errorf("%w: got %v; pass the text that the column has, or its bytes in hexadecimal", ErrPK, v)
 	}
 	return json.Marshal(text)
 }

@@ -144,12 +144,20 @@ func listMappings(v view, q *Named, p *page) api.Mappings {
 func mappingOf(v view, m fsm.Mapping) api.Mapping {
 	out := api.Mapping{Name: m.Name, Revision: m.Revision, Spec: m.Spec, Pending: v.Pending(m.Name), Dead: v.Dead(m.Name), Index: m.Index, Changed: m.Changed,
 		File: m.File}
-	var columns []struct{ Name, Table string }
-	if m.Changed != "" && json.Unmarshal(m.Columns, &columns) == nil {
-		for _, c := range columns {
-			if c.Table == "" { // the others are embedded
-				out.FormerColumns = append(out.FormerColumns, c.Name)
-			}
+	var columns []struct{ Name, Table, Type string }
+	_ = json.Unmarshal(m.Columns, &columns) // a mapping has none until the leader has seen its table
+
+	keyColumns := mapping.SpecOf(m.Spec).UsedKeyColumns()
+	out.KeyTypes = map[string]string{}
+	for _, c := range columns {
+		if c.Table != "" { // it is embedded
+			continue
+		}
+		if m.Changed != "" {
+			out.FormerColumns = append(out.FormerColumns, c.Name)
+		}
+		if slices.Contains(keyColumns, c.Name) {
+			out.KeyTypes[c.Name] = c.Type
 		}
 	}
 	return out

@@ -83,7 +83,8 @@ type Cache struct {
 	watcher       watcher
 	extra         extraLoads
 	asked         askedKeys
-	listing       sync.Mutex // held while the cluster is asked for its caches
+	listing       sync.Mutex  // held while the cluster is asked for its caches
+	listingIsLate atomic.Bool // NewTyped has waited for the cluster in vain, and does not wait again until it responds
 
 	life   context.Context
 	end    context.CancelCauseFunc
@@ -190,9 +191,9 @@ func (c *Cache) Stats() CacheStats {
 }
 
 // Fetch returns the value of a key from Redis. If there is none, it calls load and caches the result for ttl.
-// Concurrent callers share one load, also between processes if it takes less than WaitFor. The value is never older
-// than an Invalidate that returned before the call, in any process. Redis gets a third of the time that ctx has left, and
-// at most AnswerWithin for an answer. After that, and while Redis is down, Fetch loads, at most DirectLoads at a time.
+// Concurrent callers share one load, also between processes if it takes less than WaitFor and a tenth of the caller's time.
+// The value is never older than an Invalidate that returned before the call, in any process. Redis gets a third of the time that ctx
+// has left, and at most AnswerWithin for an answer. After that, and while Redis is down, Fetch loads, at most DirectLoads at a time.
 //
 // If load reads in a transaction that began before the call, its result is neither stored nor shared. Only the pools of
 // [client.App.OpenDB] can notice that; with any other pool, pass [Bypass].

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -51,12 +52,13 @@ type Typed[K comparable, V any] struct {
 // template, so that it removes the key of each changed row, or the keys of [DependsOn]. If the cache's client is attached ([Attach]),
 // NewTyped checks that in the background and logs what is missing, and the age of a value has a bound, see [MaxStale].
 //
-// K is an integer, a string or a UUID. For a template with several columns, it is a struct with a field for each. If V has the
-// column of a string as a field too, a value is cached only under that field's spelling.
+// K is an integer, a string, or an id of bytes such as a UUID or a ULID. For a template with several columns, it is a struct with a field
+// for each. If V has the column of a string as a field too, a value is cached only under that field's spelling. The spelling of an id of
+// bytes depends on its column's type, so NewTyped asks the cluster for that, and waits for up to two seconds.
 //
 // NewTyped refuses a V that would not come back whole, such as one with an unexported field, unless you pass a [Codec]. A field of
 // type any may hold what JSON or a database driver produces. A field with the tag quiesce:"-" is never stored, and Get returns it
-// as zero.
+// as zero. NewTyped also refuses a field that looks secret, such as PasswordHash, unless it has that tag, or quiesce:"include".
 //
 // The result of load must depend on the key alone. If load reads other caches with its context, its value is invalidated with theirs.
 // What it reads in the caller's transaction is neither stored nor shared, see [Bypass]. If it uses replicas, it must heed [FromPrimary].
@@ -83,7 +85,7 @@ func NewTyped[K comparable, V any](cache *Cache, template string, ttl time.Durat
 		app.Total("cache_checks", "Hits of a typed cache that were compared with a new load.", t.checks.Load, "template", template)
 		app.Total("cache_differences", "Those of them that were stale.", t.differences.Load, "template", template)
 		app.Total("cache_uncovered_tables", "Tables that a load has read, and whose changes remove none of its keys.", t.uncovered.Load, "template", template)
-		t.withDeclarations(t.checkKeys)
+		t.learnKeys()
 	} else {
 		slog.Warn("a typed cache cannot check that Quiesce keeps it right: call redisquiesce.Attach before NewCache", "template", template)
 	}
@@ -115,6 +117,13 @@ func (t *Typed[K, V]) prepare(options []TypedOption) (err error) {
 		t.dependencies = append(t.dependencies, dependency)
 	}
 
+	// Only its author knows which fields a Codec stores.
+	if t.o.codec == nil {
+		if err := refuseSecrets(reflect.TypeFor[V](), t.keys.IsInKey); err != nil {
+			return err
+		}
+	}
+
 	var fingerprint uint64
 	t.codec, fingerprint, err = codecOf[V](t.o)
 	id := sha256.Sum256(fmt.Appendf(nil, "%d %q", fingerprint, t.o.dependsOn))
@@ -140,7 +149,8 @@ func (t *Typed[K, V]) get(ctx context.Context, key K) (value V, found bool, err 
 	req := t.requestOf(key)
 	if req.neverCached {
 		t.warnOnce("a key is never cached, because Quiesce might spell it differently; keep its texts short, without braces, control characters "+
-			"and trailing spaces, and put a column that may contain the separator or % last in the template", "")
+			"and trailing spaces, put a column that may contain the separator or % last in the template, "+
+			"and use a string in the form that the column has, such as 1.50, if the key's type cannot tell that form", "")
 	}
 
 	e, err := t.cache.fetchOne(ctx, req)

@@ -35,6 +35,7 @@ type declaration struct {
 	api.MappingSpec
 	name      string
 	templates []string
+	keyTypes  map[string]string
 }
 
 // names reports whether the cache has the keys of a template, whatever it calls their columns.
@@ -212,7 +213,7 @@ func listDeclarations(ctx context.Context, cluster *client.Client) (all []declar
 			return nil, err
 		}
 		for _, m := range page.Mappings {
-			d := declaration{name: m.Name}
+			d := declaration{name: m.Name, keyTypes: m.KeyTypes}
 			_ = json.Unmarshal(m.Spec, &d.MappingSpec) // the fields that could be read are enough
 			d.templates = membersOf(append(d.Keys, d.Key))
 			all = append(all, d)

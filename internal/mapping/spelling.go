@@ -127,3 +127,15 @@ func (s spelling) refuses(part string) string {
 	}
 	return ""
 }
+
+// bytesOfUUID returns the hexadecimal bytes for a UUID with dashes, if a template says in which order a key column stores them. It
+// returns any other text unchanged.
+func (m *Mapping) bytesOfUUID(keyColumn int, text string) string {
+	for _, t := range m.templates {
+		at := slices.Index(t.parts, keyColumn)
+		if len(text) == uuidBytes && at >= 0 && t.spellings[at].isUUID() {
+			return t.spellings[at].read(text)
+		}
+	}
+	return text
+}

@@ -8,13 +8,14 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"uuid"
 )
 
 // dynamicTypes has the types that an empty interface may hold: those of encoding/json and of database/sql, and common relatives.
 // A value is stored with the position of its type, so only append to the list.
 var dynamicTypes = typesOf(false, "", float64(0), json.Number(""), []any(nil), map[string]any(nil),
 	int(0), int8(0), int16(0), int32(0), int64(0), uint(0), uint8(0), uint16(0), uint32(0), uint64(0), float32(0),
-	[]byte(nil), time.Time{}, json.RawMessage(nil), []string(nil), map[string]string(nil), []map[string]any(nil))
+	[]byte(nil), time.Time{}, json.RawMessage(nil), []string(nil), map[string]string(nil), []map[string]any(nil), uuid.UUID{})
 
 func typesOf(values ...any) (types []reflect.Type) {
 	for _, value := range values {

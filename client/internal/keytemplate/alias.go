@@ -20,8 +20,8 @@ func (t *Template[K, V]) Aliases(key K) ([]string, bool) {
 		return nil, true
 	}
 	names := []string{t.prefix}
-	for _, p := range t.parts {
-		text, _ := p.inKey.spell(reflect.ValueOf(key), p.spelling)
+	for i, p := range t.parts {
+		text, _ := t.spell(i, p.inKey, reflect.ValueOf(key))
 		var longer []string
 		for _, spelled := range p.spellingsOf(text) {
 			for _, name := range names {

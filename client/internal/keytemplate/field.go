@@ -53,7 +53,7 @@ func fieldOf(t reflect.Type, column string) (found *field) {
 	}
 	plain := strings.NewReplacer("_", "").Replace
 	for _, f := range reflect.VisibleFields(t) {
-		switch tagged := taggedColumn(f.Tag); {
+		switch tagged := TaggedColumn(f.Tag); {
 		case !f.IsExported():
 		case strings.EqualFold(tagged, column):
 			return &field{index: f.Index, class: classOf(f.Type)}
@@ -64,7 +64,8 @@ func fieldOf(t reflect.Type, column string) (found *field) {
 	return found
 }
 
-func taggedColumn(tag reflect.StructTag) string {
+// TaggedColumn returns the column that a tag of GORM or sqlx names, or "".
+func TaggedColumn(tag reflect.StructTag) string {
 	for setting := range strings.SplitSeq(tag.Get("gorm"), ";") {
 		if name, value, _ := strings.Cut(setting, ":"); strings.EqualFold(strings.TrimSpace(name), "column") {
 			return strings.TrimSpace(value)
@@ -74,8 +75,8 @@ func taggedColumn(tag reflect.StructTag) string {
 	return column
 }
 
-// spell returns the field of a value as a key has it, or false for NULL.
-func (f field) spell(v reflect.Value, spelling string) (string, bool) {
+// spell returns the field of a value as the leader spells it for a column. It returns false for NULL, and if the spelling is uncertain.
+func (f field) spell(v reflect.Value, c column) (string, bool) {
 	for _, i := range f.index {
 		if v = reflect.Indirect(v); !v.IsValid() {
 			return "", false
@@ -85,16 +86,19 @@ func (f field) spell(v reflect.Value, spelling string) (string, bool) {
 	if v = reflect.Indirect(v); !v.IsValid() {
 		return "", false
 	}
-	// A spelling means a column of bytes, whereas the Value of a UUID is its text.
-	isRaw := f.class == classBytes && spelling != "" && v.Kind() != reflect.Struct
-	if valuer, ok := v.Interface().(driver.Valuer); ok && !isRaw {
+	if f.class == classBytes {
+		return spellID(v, c)
+	}
+
+	if valuer, ok := v.Interface().(driver.Valuer); ok {
 		stored, err := valuer.Value()
 		if err != nil || stored == nil {
 			return "", false
 		}
 		v = reflect.ValueOf(stored)
 	}
-	return spellValue(v, spelling)
+	text, ok := spellValue(v, c.spelling)
+	return text, ok && c.prints(text)
 }
 
 func spellValue(v reflect.Value, spelling string) (string, bool) {
@@ -116,16 +120,18 @@ func spellValue(v reflect.Value, spelling string) (string, bool) {
 	case classOf(v.Type()) != classBytes:
 		return "", false
 	}
+	return spellBytes(bytesOf(v), spelling)
+}
 
+func bytesOf(v reflect.Value) []byte {
 	raw := make([]byte, v.Len())
 	for i := range raw {
 		raw[i] = byte(v.Index(i).Uint())
 	}
-	return spellBytes(raw, spelling)
+	return raw
 }
 
 func spellBytes(raw []byte, spelling string) (string, bool) {
-	const uuidBytes = 16
 	digits := hex.EncodeToString(raw)
 	if spelling == "HEX" || spelling == "UUID" {
 		digits = strings.ToUpper(digits)

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"unicode/utf8"
 )
 
@@ -22,6 +23,8 @@ type Template[K, V any] struct {
 	text   string
 	prefix string
 	parts  []part
+
+	columns atomic.Pointer[[][]column] // for each part, the columns of the tables that remove the keys
 }
 
 // part is a column in braces, with the text that follows it.
@@ -135,7 +138,7 @@ func (p *part) bindValue(value reflect.Type) {
 func (t *Template[K, V]) Key(key K) (string, bool) {
 	name, v := t.prefix, reflect.ValueOf(key)
 	for i, p := range t.parts {
-		text, ok := p.inKey.spell(v, p.spelling)
+		text, ok := t.spell(i, p.inKey, v)
 		if !ok || !isCertain(text) {
 			return "", false
 		}
@@ -164,12 +167,12 @@ func (p part) mayBeEscaped(text string) bool {
 // Misspelled returns the first column that a loaded value spells otherwise than its key, or "". isRow is false if the key may have
 // parts that no table has, such as the number of a page.
 func (t *Template[K, V]) Misspelled(key K, value V, isRow bool) string {
-	for _, p := range t.parts {
+	for i, p := range t.parts {
 		if p.inValue == nil {
 			continue
 		}
-		asked, _ := p.inKey.spell(reflect.ValueOf(key), p.spelling)
-		stored, ok := p.inValue.spell(reflect.ValueOf(value), p.spelling)
+		asked, _ := t.spell(i, p.inKey, reflect.ValueOf(key))
+		stored, ok := t.spell(i, *p.inValue, reflect.ValueOf(value))
 
 		isWrong := !ok || stored != asked
 
@@ -192,11 +195,11 @@ var canonicalInteger = regexp.MustCompile(`^(0|-?[1-9][0-9]*)$`)
 
 // IsPlain reports whether a key is spelled in the usual way: in ASCII and lower case, and with integers as MySQL prints them.
 func (t *Template[K, V]) IsPlain(key K) bool {
-	for _, p := range t.parts {
+	for i, p := range t.parts {
 		if p.inKey.class != classText {
 			continue
 		}
-		text, _ := p.inKey.spell(reflect.ValueOf(key), p.spelling)
+		text, _ := t.spell(i, p.inKey, reflect.ValueOf(key))
 		if p.inValue != nil && p.inValue.class == classInteger && !canonicalInteger.MatchString(text) {
 			return false
 		}
@@ -209,3 +212,8 @@ func (t *Template[K, V]) IsPlain(key K) bool {
 
 // Under reports whether all keys begin with a prefix.
 func (t *Template[K, V]) Under(prefix string) bool { return strings.HasPrefix(t.prefix, prefix) }
+
+// IsInKey reports whether a field of V, given by its index, repeats a column of the key.
+func (t *Template[K, V]) IsInKey(index []int) bool {
+	return slices.ContainsFunc(t.parts, func(p part) bool { return p.inValue != nil && slices.Equal(p.inValue.index, index) })
+}

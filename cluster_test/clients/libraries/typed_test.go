@@ -30,7 +30,7 @@ import (
 type author struct {
 	gorm.Model
 	Name     string
-	Password string `json:"-"`
+	Password string `json:"-" quiesce:"include"`
 	Articles []article
 }
 

@@ -1,0 +1,102 @@
+package redisquiesce
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/internal/keytemplate"
+	"github.com/quiescehq/quiesce/client/secretname"
+)
+
+// refuseSecrets returns an error that names each field of a type that looks secret, unless its tag decides about it. Leaving such a field
+// out unasked would be wrong too, because a login would then fail on every hit. isInKey spares the fields that Redis has in the key anyway.
+func refuseSecrets(value reflect.Type, isInKey func(index []int) bool) error {
+	s := secretSearch{isInKey: isInKey, seen: map[reflect.Type]bool{}}
+	if value.Kind() == reflect.Pointer {
+		value = value.Elem()
+	}
+	if value.Kind() == reflect.Struct {
+		s.searchFields(value, value.Name(), value.String(), []int{})
+	} else {
+		s.search(value, value.String())
+	}
+
+	if len(s.found) == 0 {
+		return nil
+	}
+	return fmt.Errorf(`a field that looks secret would be copied to Redis: %s. Leave it out with the tag quiesce:"-", so that Get returns it `+
+		`as zero, or cache it with the tag quiesce:"include"`, strings.Join(s.found, ", "))
+}
+
+// secretSearch walks the fields that the codec stores.
+type secretSearch struct {
+	isInKey func(index []int) bool
+	seen    map[reflect.Type]bool
+	found   []string
+}
+
+// search looks at the structs within a type, each once.
+func (s *secretSearch) search(t reflect.Type, path string) {
+	if s.seen[t] {
+		return
+	}
+	s.seen[t] = true
+
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		s.search(t.Elem(), path)
+	case reflect.Struct:
+		s.searchFields(t, t.Name(), path, nil)
+	}
+}
+
+// searchFields takes the name of a struct's type for that of its table. index leads from the value to the struct, and is nil unless the
+// struct is the value itself or embedded in it.
+func (s *secretSearch) searchFields(t reflect.Type, table, path string, index []int) {
+	for f := range t.Fields() {
+		var fieldIndex []int
+		if index != nil {
+			fieldIndex = slices.Concat(index, f.Index)
+		}
+		if tag := f.Tag.Get("quiesce"); tag == "-" || tag == "include" || (index != nil && s.isInKey(fieldIndex)) {
+			continue
+		}
+
+		hasSecretName := secretname.IsColumn(f.Name) || secretname.IsColumn(keytemplate.TaggedColumn(f.Tag))
+		switch {
+		case f.Anonymous && f.Type.Kind() == reflect.Struct:
+			s.searchFields(f.Type, table, path, fieldIndex)
+		case f.IsExported() && hasSecretName && holdsText(f.Type, map[reflect.Type]bool{}):
+			s.found = append(s.found, path+"."+f.Name)
+		default:
+			s.search(f.Type, path+"."+f.Name)
+		}
+	}
+}
+
+// holdsText reports whether a type can hold a secret, unlike a number, a flag or a time.
+func holdsText(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] || t.ConvertibleTo(reflect.TypeFor[time.Time]()) {
+		return false
+	}
+	seen[t] = true
+
+	switch t.Kind() {
+	case reflect.String, reflect.Interface:
+		return true
+	case reflect.Slice, reflect.Array:
+		return t.Elem().Kind() == reflect.Uint8 || holdsText(t.Elem(), seen)
+	case reflect.Pointer, reflect.Map:
+		return holdsText(t.Elem(), seen)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if f.Tag.Get("quiesce") != "-" && holdsText(f.Type, seen) {
+				return true
+			}
+		}
+	}
+	return false
+}
