@@ -9,8 +9,8 @@ import (
 // nothing, because that load began before the call's own load could have. A wait that ends without one delays the call's own load. So
 // the patience is a small part of the call's time, and all waits of the call share it, also those within its loader.
 //
-// For example, a call has 3 s, and another instance is loading its key. It waits for 300 ms, and calls its loader. If that loader reads
-// another cache, whose key is being loaded too, it does not wait again.
+// For example, a call has 3 s, and its loader reads two other caches, whose keys other instances are loading slowly. The first read waits
+// for 300 ms and then loads by itself. The second one does not wait.
 const (
 	patiencePart    = 10 // time / patiencePart
 	endlessPatience = 100 * 365 * 24 * time.Hour

@@ -109,3 +109,36 @@ func TestPatience_InnerReadOfACallerWithoutADeadlineWaitsBeyondATenthOfLoadFor(t
 		t.Errorf("got %v and the error %v, want the other instance's 7", value, err)
 	}
 }
+
+func TestPatience_IsSharedByAllReadsOfALoader(t *testing.T) {
+	t.Parallel()
+	const budget = 10 * time.Second
+	s := newStore(t)
+	cache := s.patientCache()
+	var parts []*counters
+	for _, name := range []string{"a:", "b:", "c:"} {
+		other := s
+		other.prefix += name
+		other.holdLease(getUnbounded)
+		parts = append(parts, newCounters(t, cache, other.prefix+"{id}", func(context.Context, int) (int64, error) { return 8, nil }, redisquiesce.MaxStale(0)))
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), budget)
+	defer cancel()
+	began, lateness := time.Now(), harness.Lateness(t)
+	value, err := getUnbounded(ctx, t, cache, s.prefix, func(ctx context.Context, id int) (sum int64, err error) {
+		for _, part := range parts {
+			n, err := part.Get(ctx, id)
+			if err != nil {
+				return 0, err
+			}
+			sum += n
+		}
+		return sum, nil
+	})
+
+	// The allowance is for the round trips of four reads.
+	if took, limit := time.Since(began), budget/10+300*time.Millisecond+lateness(); err != nil || value != int64(24) || took > limit {
+		t.Errorf("got %v and the error %v after %v, want 24 within %v", value, err, took, limit)
+	}
+}
