@@ -71,12 +71,11 @@ open_workspace() {
 }
 
 # modules prints the folders of the modules. The server, the SDK and their users come first, because the others raise their
-# dependencies. client/grpcquiesce must follow cluster_test/cache/frameworks/apps/go, which raises its old genproto to a version that
-# does not conflict with that of bench.
+# dependencies.
 modules() {
 	local files server='github.com/quiescehq/quiesce( |$)'
 	mapfile -t files < <(sources go.mod | grep -vE '/testdata/|^(client/)?go.mod$')
-	{ echo go.mod client/go.mod && grep -lE "$server" "${files[@]}" && grep -LE "$server" "${files[@]}" | sort -r; } | xargs -n 1 dirname
+	{ echo go.mod client/go.mod && grep -lE "$server" "${files[@]}" && grep -LE "$server" "${files[@]}"; } | xargs -n 1 dirname
 }
 
 module_of() {

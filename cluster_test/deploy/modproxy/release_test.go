@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,6 +16,7 @@ import (
 const (
 	serverModule = "github.com/quiescehq/quiesce"
 	sdkModule    = serverModule + "/client"
+	grpcModule   = sdkModule + "/grpcquiesce"
 	version      = "v0.0.1"
 )
 
@@ -25,30 +27,35 @@ func newRelease(t *testing.T) release {
 	t.Helper()
 	tier.Servers(t)
 	pool.Enter(t)
-	goMod := filepath.Join(t.TempDir(), "go.mod")
-	text, err := os.ReadFile("../../../go.mod")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server, sdk := Sources(t, "../../.."), Sources(t, "../../../client")
-	if err := os.WriteFile(goMod, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.CommandContext(t.Context(), "../../../scripts/release.sh", version, goMod).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	if text, err = os.ReadFile(goMod); err != nil {
-		t.Fatal(err)
-	}
-	server["go.mod"] = string(text)
 	proxy := t.TempDir()
-	Publish(t, proxy, serverModule, version, server)
-	Publish(t, proxy, sdkModule, version, sdk)
+	Publish(t, proxy, sdkModule, version, Sources(t, "../../../client"))
+	Publish(t, proxy, serverModule, version, requiringTheSDK(t, "../../.."))
+	Publish(t, proxy, grpcModule, version, requiringTheSDK(t, "../../../client/grpcquiesce"))
+
 	cache, present := harness.GoEnv(t, "GOMODCACHE"), harness.GoEnv(t, "GOPROXY")
 	// The version must not stay in the module cache of the user. With -trimpath, the build cache can be used although
 	// the modules are in another folder.
 	return append(os.Environ(), "GOWORK=off", "GOFLAGS="+harness.GoEnv(t, "GOFLAGS")+" -trimpath -mod=mod -modcacherw", "GOSUMDB=off",
 		"GOMODCACHE="+t.TempDir(), "GOPROXY=file://"+proxy+",file://"+cache+"/cache/download,"+present)
+}
+
+// requiringTheSDK returns the files of a module, with a go.mod that requires the released SDK.
+func requiringTheSDK(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	files, goMod := Sources(t, dir), filepath.Join(t.TempDir(), "go.mod")
+	if err := os.WriteFile(goMod, []byte(files["go.mod"]), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), "../../../scripts/release.sh", version, goMod).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+
+	text, err := os.ReadFile(goMod)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files["go.mod"] = string(text)
+	return files
 }
 
 // run runs a go command. If no module proxy can be reached, the test is skipped.
@@ -73,15 +80,56 @@ func TestRelease_IsAddedToApplicationsAndInstalledByItsVersion(t *testing.T) {
 	tier.Full(t)
 	r := newRelease(t)
 	t.Run("an application keeps its drivers", r.addsTheSDK)
+	t.Run("a new module imports one package", r.importsEachPackage)
 	t.Run("go install", r.installs)
+}
+
+// importsEachPackage begins each module without requirements, so that go mod tidy has to find all of them.
+func (r release) importsEachPackage(t *testing.T) {
+	for _, path := range slices.Concat(publicPackages(t, "../../../client"), publicPackages(t, "../../../client/grpcquiesce")) {
+		t.Run(strings.TrimPrefix(path, serverModule+"/"), func(t *testing.T) {
+			app := newModule(t, "", "package main\n\nimport _ \""+path+"\"\n\nfunc main() {}\n")
+			r.run(t, app, "mod", "tidy")
+			r.run(t, app, "build", "-mod=readonly", "-o", os.DevNull, ".")
+		})
+	}
+
+	// This package brings the server's libraries, which take minutes to compile. Their versions must still fit together.
+	t.Run("quiescetest", func(t *testing.T) {
+		app := newModule(t, "", "package main\n\nimport _ \""+serverModule+"/quiescetest\"\n\nfunc main() {}\n")
+		r.run(t, app, "mod", "tidy")
+		r.run(t, app, "list", "-mod=readonly", "-deps", ".")
+	})
+}
+
+// publicPackages returns the packages of the module in dir that an application can import.
+func publicPackages(t *testing.T, dir string) []string {
+	t.Helper()
+	list := exec.CommandContext(t.Context(), "go", "list", "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...")
+	list.Dir, list.Env = dir, append(os.Environ(), "GOWORK=off")
+	out, err := list.Output()
+	if err != nil || len(out) == 0 {
+		t.Fatalf("go list finds no packages in %s: %v", dir, err)
+	}
+	return slices.DeleteFunc(strings.Fields(string(out)), func(path string) bool { return strings.Contains(path+"/", "/internal/") })
+}
+
+// newModule returns the folder of an application with one source file.
+func newModule(t *testing.T, requirements, source string) string {
+	t.Helper()
+	app := t.TempDir()
+	for name, text := range map[string]string{"go.mod": "module shop\n\ngo 1.27.0\n\n" + requirements, "main.go": source} {
+		if err := os.WriteFile(filepath.Join(app, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return app
 }
 
 // addsTheSDK checks that an application which adds the SDK keeps its other modules as they are.
 func (r release) addsTheSDK(t *testing.T) {
-	app := t.TempDir()
-	for name, text := range map[string]string{
-		"go.mod": "module shop\n\ngo 1.27.0\n\nrequire (\n\tgithub.com/go-sql-driver/mysql v1.8.0\n\tgithub.com/redis/go-redis/v9 v9.24.1\n\t" + sdkModule + " " + version + "\n)\n",
-		"main.go": `package main
+	requirements := "require (\n\tgithub.com/go-sql-driver/mysql v1.8.0\n\tgithub.com/redis/go-redis/v9 v9.24.1\n\t" + sdkModule + " " + version + "\n)\n"
+	app := newModule(t, requirements, `package main
 
 import (
 	_ "github.com/go-sql-driver/mysql"
@@ -93,11 +141,7 @@ import (
 )
 
 func main() {}
-`} {
-		if err := os.WriteFile(filepath.Join(app, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+`)
 	r.run(t, app, "mod", "tidy")
 	r.run(t, app, "build", "-o", os.DevNull, ".")
 	modules, err := os.ReadFile(filepath.Join(app, "go.mod"))
