@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"slices"
+
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // HeldLock identifies a grant by name and token.
@@ -356,11 +358,11 @@ func takenFrom(grants []Grant) []TakenFrom {
 func grantDetails(grants []Grant) []string {
 	var out []string
 	for _, g := range grants[:min(len(grants), TakenShownMax)] {
-		out = append(out, fmt.Sprintf("session %s, owner %q, token %d", g.Session, g.Owner, g.Token))
+		out = append(out, fmt.Sprintf("session %s, owner %s, token %d", g.Session, text.Quote(g.Owner), g.Token))
 	}
 	return out
 }
 
 func ticketDetail(t Ticket) string {
-	return fmt.Sprintf("ticket %d of session %s, owner %q", t.ID, t.Session(), t.Acquire.Owner)
+	return fmt.Sprintf("ticket %d of session %s, owner %s", t.ID, t.Session(), text.Quote(t.Acquire.Owner))
 }
