@@ -166,13 +166,20 @@ func (o *dbOp) rows(rows driver.Rows, err error) (driver.Rows, error) {
 		o.finish()
 		return nil, o.result(err)
 	}
+	if scanner, ok := rows.(driver.RowsColumnScanner); ok {
+		return &dbScannerRows{dbRows{rows, o}, scanner}, nil
+	}
 	return &dbRows{rows, o}, nil
 }
 
 func (r *dbRows) Next(dest []driver.Value) error {
 	r.op.conn.lock()
 	defer r.op.conn.unlock()
-	err := r.Rows.Next(dest)
+	return r.advanced(r.Rows.Next(dest))
+}
+
+// advanced returns the result of a step to the next row. The end of the rows is no failure.
+func (r *dbRows) advanced(err error) error {
 	if err == io.EOF {
 		return err
 	}
@@ -234,4 +241,29 @@ func (r *dbRows) ColumnTypePrecisionScale(i int) (precision, scale int64, ok boo
 		return t.ColumnTypePrecisionScale(i)
 	}
 	return 0, 0, false
+}
+
+// dbScannerRows is the result of a driver that scans into the caller's variables, which saves allocations for each column. It is a type
+// of its own, because database/sql never calls Next on rows that have these methods.
+type dbScannerRows struct {
+	dbRows
+	scanner driver.RowsColumnScanner
+}
+
+func (r *dbScannerRows) NextRow() error {
+	r.op.conn.lock()
+	defer r.op.conn.unlock()
+	return r.advanced(r.scanner.NextRow())
+}
+
+func (r *dbScannerRows) ScanColumn(scan driver.ScanContext, i int, dest any) error {
+	c := r.op.conn
+	c.lock()
+	defer c.unlock()
+
+	// The row is still in the driver's buffer, which the drain's ROLLBACK may have overwritten.
+	if c.shut {
+		return r.op.result(c.watch.cutOff())
+	}
+	return r.scanner.ScanColumn(scan, i, dest)
 }

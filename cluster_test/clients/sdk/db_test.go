@@ -390,6 +390,9 @@ func TestDB_WhatIsOpenTooLongIsRolledBackBeforeTheNextPhase(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+	if err := reading.Scan(new(int)); !errors.Is(err, client.ErrCutOff) {
+		t.Errorf("scanning a row of a closed connection: got %v, want ErrCutOff", err)
+	}
 	_ = reading.Close()
 	if got := exitCode(t, code); got != client.ExitLeftovers {
 		t.Errorf("exit code %d", got)
