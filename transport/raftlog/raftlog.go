@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // New returns an hclog.Logger that writes to logger, with key-value pairs as attributes. It uses a sink of a silent
@@ -41,7 +43,7 @@ const (
 
 // Accept implements hclog.SinkAdapter.
 func (s *sink) Accept(name string, level hclog.Level, msg string, args ...any) {
-	lvl := levelOf(level, msg)
+	lvl := levelOf(level, msg, args)
 	if !s.logger.Enabled(context.Background(), lvl) {
 		return
 	}
@@ -104,9 +106,9 @@ var ordinary = map[string]bool{
 }
 
 // levelOf lowers all levels below warning by one, because raft's "info" is too detailed for operators.
-func levelOf(level hclog.Level, msg string) slog.Level {
+func levelOf(level hclog.Level, msg string, args []any) slog.Level {
 	switch {
-	case ordinary[msg]:
+	case ordinary[msg], slices.Contains(args, any(raft.ErrNothingNewToSnapshot)): // raft tries that snapshot again later
 		return slog.LevelDebug
 	case level >= hclog.Error:
 		return slog.LevelError

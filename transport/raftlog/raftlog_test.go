@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"log/slog"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 func TestNew_CarriesLevelsNamesAndPairs(t *testing.T) {
@@ -22,6 +25,22 @@ func TestNew_CarriesLevelsNamesAndPairs(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, out.String())
 		}
+	}
+}
+
+func TestNew_SnapshotWithNothingNewIsNoError(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	logger := New(slog.New(slog.NewTextHandler(&out, nil)))
+
+	logger.Error("failed to take snapshot", "error", raft.ErrNothingNewToSnapshot)
+	if out.Len() > 0 {
+		t.Errorf("got %q, want nothing at the default level", out.String())
+	}
+
+	logger.Error("failed to take snapshot", "error", syscall.ENOSPC)
+	if !strings.Contains(out.String(), "level=ERROR") {
+		t.Errorf("got %q for a full disk, want an error", out.String())
 	}
 }
 
