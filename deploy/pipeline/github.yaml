@@ -20,6 +20,6 @@ jobs:
       RELEASE: ${{ inputs.release }} # as a variable, so that the shell never reads it as code
       REASON: release ${{ inputs.release }} by ${{ github.actor }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: ./ci/install-everywhere "$RELEASE"
       - run: deploy/pipeline/rollout.sh
