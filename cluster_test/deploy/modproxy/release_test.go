@@ -1,6 +1,7 @@
 package modproxy
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -86,20 +87,35 @@ func TestRelease_IsAddedToApplicationsAndInstalledByItsVersion(t *testing.T) {
 
 // importsEachPackage begins each module without requirements, so that go mod tidy has to find all of them.
 func (r release) importsEachPackage(t *testing.T) {
-	for _, path := range slices.Concat(publicPackages(t, "../../../client"), publicPackages(t, "../../../client/grpcquiesce")) {
-		t.Run(strings.TrimPrefix(path, serverModule+"/"), func(t *testing.T) {
-			app := newModule(t, "", "package main\n\nimport _ \""+path+"\"\n\nfunc main() {}\n")
-			r.run(t, app, "mod", "tidy")
-			r.run(t, app, "build", "-mod=readonly", "-o", os.DevNull, ".")
-		})
+	builds := func(t *testing.T, imports ...string) {
+		app := r.tidyModule(t, imports...)
+		r.run(t, app, "build", "-mod=readonly", "-o", os.DevNull, ".")
 	}
+	for _, path := range slices.Concat(publicPackages(t, "../../../client"), publicPackages(t, "../../../client/grpcquiesce")) {
+		t.Run(strings.TrimPrefix(path, serverModule+"/"), func(t *testing.T) { builds(t, path) })
+	}
+
+	// A service also imports gRPC itself, whose requirements can conflict with those of the adapter.
+	t.Run("beside gRPC", func(t *testing.T) { builds(t, grpcModule, "google.golang.org/grpc") })
 
 	// This package brings the server's libraries, which take minutes to compile. Their versions must still fit together.
 	t.Run("quiescetest", func(t *testing.T) {
-		app := newModule(t, "", "package main\n\nimport _ \""+serverModule+"/quiescetest\"\n\nfunc main() {}\n")
-		r.run(t, app, "mod", "tidy")
+		app := r.tidyModule(t, serverModule+"/quiescetest")
 		r.run(t, app, "list", "-mod=readonly", "-deps", ".")
 	})
+}
+
+// tidyModule returns the folder of a new application with these imports, after go mod tidy.
+func (r release) tidyModule(t *testing.T, imports ...string) string {
+	t.Helper()
+	var source strings.Builder
+	for _, path := range imports {
+		fmt.Fprintf(&source, "import _ %q\n", path)
+	}
+
+	app := newModule(t, "", "package main\n"+source.String()+"func main() {}\n")
+	r.run(t, app, "mod", "tidy")
+	return app
 }
 
 // publicPackages returns the packages of the module in dir that an application can import.
