@@ -65,7 +65,7 @@ func TestCLI_ReconcileFromTheFirstDifferenceToTheLast(t *testing.T) {
 		t.Errorf("%+v", due)
 	}
 	q.must(t, 0, "reconciliation", "schedule", "rm", ownedMapping)
-	says(q.must(t, codeDivergent, "reconciliation", "watch", id), "awaiting approval", `the next row that differs is ["12"]`, w.key(11))
+	says(q.must(t, codeDivergent, "reconciliation", "watch", id), "awaiting approval", "the limit without an approval", w.key(11))
 	q.must(t, 0, "reconciliation", "approve", id)
 	says(q.must(t, codeDivergent, "reconciliation", "watch", id), "done", "2 repairs") // the exit code reports differences even if they were repaired
 	says(q.must(t, 0, "reconciliation", "differences", id), w.key(11), w.key(12), `"n":85`, `"n":84`)

@@ -66,8 +66,8 @@ func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
 
 	settings := url.Values{"source": {"main"}, "table": {table}, "name": {"users"}, "key": {servers.Prefix + "u:{id}"}, "ttl": {"7d"}}.Encode()
 	form := v.confirmation(settings, servers.Prefix+"u:1", "&lt;img/src=x&gt;", "password is left out, because it looks secret", "Cache password", "After 7 days", "binary log",
-		"!hunter2", "!<img/", "!cannot create them", "!problem")
-	v.confirmation(settings+"&include=password", `name="include" value="password" checked`, "***", "!hunter2", "!looks secret")
+		`name="exclude" value="name"`, `!name="exclude" value="password"`, "!hunter2", "!<img/", "!cannot create them", "!problem")
+	v.confirmation(settings+"&include=password", `name="include" value="password" checked`, "***", "!hunter2", "password looks secret, and everybody")
 	v.sees(v.open("plan", form, "Origin", "https://other.example"), 403)
 	v.sees(v.open("plan", settings), 400)
 	v.sees(v.open("plan", form+"&exclude=password"), 200, "This is the new plan", "!looks secret")
@@ -87,6 +87,7 @@ func TestPage_AddsTheCacheThatItHasShown(t *testing.T) {
 	v.await("caches", "first fill: 1 written")
 	v.sees(v.open("plan", form), 200, "!This is the new plan", "exists already", `!name="shown"`)
 	v.sees(v.open("tables", ""), 200, `href="cache?name=users"`, "!quiesce_")
+	v.sees(v.open("plan?change=1&name=users&source=main&key=&was_excluded=password&table="+url.QueryEscape(table), ""), 200, "password looks secret")
 	v.sees(v.open("activity", ""), 200, "Added or changed a cache", "Listed the tables of a source")
 
 	if err := cache.LPush(t.Context(), servers.Prefix+"u:77", "another program's").Err(); err != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/cache/apiview"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -31,7 +32,22 @@ func (v view) showsKeysOf(name string) bool {
 // because nothing then shows that its keys were harmless.
 func (v view) hasSecretKey(name string) bool {
 	cache, exists := v.Mapping(name)
-	return !exists || mapping.SpecOf(cache.Spec).HasSecretKey()
+	spec := mapping.SpecOf(cache.Spec)
+	if !exists || !spec.HasSecretKey() { // it is faster without the columns, which only ever acquit a key
+		return !exists
+	}
+
+	var columns []mapping.Column
+	_ = json.Unmarshal(cache.Columns, &columns) // without them, the key stays secret
+	return spec.HasSecretKey(columns...)
+}
+
+// rowShown returns the key of a row for a list of events or dead letters.
+func (v view) rowShown(name, pk string) []string {
+	if v.hasSecretKey(name) {
+		return []string{text.Hidden}
+	}
+	return apiview.KeyParts(pk)
 }
 
 func hideKeysOfReconciliation(x *api.Reconciliation) {
@@ -79,23 +95,23 @@ func hideKeysOfCleanup(x *api.Cleanup) {
 func (v view) auditEntryShown(a api.AuditEntry) api.AuditEntry {
 	switch family, _, _ := strings.Cut(a.Action, "."); {
 	case family == "keys": // its subject is CACHE KEY
-		a.Subject = v.keysShown(a.Subject, " ")
+		a.Subject = v.keysShown(a.Subject, " ", false)
 	case family == "cleanups", a.Action == "outbox.replay", a.Action == "outbox.discard": // its details end in NAME: KEYS
 		a.Details = slices.Clone(a.Details) // the slice belongs to the state
 		for i, detail := range a.Details {
-			a.Details[i] = v.keysShown(detail, ": ")
+			a.Details[i] = v.keysShown(detail, ": ", family == "cleanups")
 		}
 	}
 	return a
 }
 
 // keysShown takes a text in which the name of a cache or a target is followed by the separator and keys.
-func (v view) keysShown(stored, separator string) string {
+func (v view) keysShown(stored, separator string, isOfTarget bool) string {
 	about, _, hasSeparator := strings.Cut(stored, separator)
 	name := about[strings.LastIndexByte(about, ' ')+1:]
 
 	switch {
-	case v.showsKeysOf(name):
+	case v.showsKeysOf(name) && (isOfTarget || !v.hasSecretKey(name)):
 		return stored
 	case hasSeparator:
 		return about + separator + text.Hidden

@@ -13,15 +13,18 @@ func TestAudit_HidesAKeyHoweverItsEntryIsWorded(t *testing.T) {
 	for _, c := range []struct {
 		action, text string
 		forReader    string
+		mayBeSecret  bool // it names no cache that is known to have harmless keys
 	}{
-		{"keys.check", `users ["ann"]`, "users [hidden]"},
-		{"keys.check", `users["ann"]`, "[hidden]"},
-		{"outbox.replay", `the first of users: ["ann"]`, "the first of users: [hidden]"},
-		{"outbox.replay", `row ["ann"] of users`, "[hidden]"},
-		{"cleanups.new", "cache: visit:ann", "cache: [hidden]"},
-		{"cleanups.new", "visit:ann in cache", "[hidden]"},
+		{"keys.check", `users ["ann"]`, "users [hidden]", false},
+		{"keys.check", `users["ann"]`, "[hidden]", true},
+		{"keys.check", `removed ["ann"]`, "removed [hidden]", true},
+		{"outbox.replay", `the first of users: ["ann"]`, "the first of users: [hidden]", false},
+		{"outbox.replay", `row ["ann"] of users`, "[hidden]", false},
+		{"cleanups.new", "cache: visit:ann", "cache: [hidden]", false},
+		{"cleanups.new", "visit:ann in cache", "[hidden]", false},
 	} {
 		e := closedEdge(t)
+		e.must(fsm.PutMapping{Name: "users", Source: "shop"})
 		isSubject := c.action == "keys.check"
 		if isSubject {
 			e.must(fsm.RecordAudit{Action: c.action, Subject: c.text})
@@ -29,7 +32,11 @@ func TestAudit_HidesAKeyHoweverItsEntryIsWorded(t *testing.T) {
 			e.must(fsm.RecordAudit{Action: c.action, Subject: "something", Details: []string{c.text}})
 		}
 
-		for right, want := range map[string]string{"read:*": c.forReader, "operate:*": c.text} {
+		forOperator := c.text
+		if c.mayBeSecret {
+			forOperator = c.forReader
+		}
+		for right, want := range map[string]string{"read:*": c.forReader, "operate:*": forOperator} {
 			entries := into[api.Audit](t, e.as(right[:4], right).do(get, "/v1/audit", "")).Entries
 			entry := entries[slices.IndexFunc(entries, func(a api.AuditEntry) bool { return a.Action == c.action })]
 			got := entry.Subject

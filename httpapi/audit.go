@@ -53,7 +53,8 @@ func (s *Server) record(x exchange, op string) {
 	command := fsm.RecordAudit{Action: op, Subject: text.Clip(about, fsm.ReasonBytesMax), Reason: text.Clip(w.reason, fsm.ReasonBytesMax), WallMs: wallMs()}
 	results, err := s.rep.Propose(ctx, fsm.Op{Command: command, By: fsm.Caller{Token: who.Token, Shares: who.Shares}}) // without the rights' version: they may have changed since, but the action was done
 	if err != nil || results[0].Refused() {
-		s.log.WarnContext(ctx, "could not record an action in the audit log", "action", op, "subject", about, "token", who.name, "id", x.id(), "error", err)
+		subject := view{}.auditEntryShown(api.AuditEntry{Action: op, Subject: about}).Subject // as for a caller without rights
+		s.log.WarnContext(ctx, "could not record an action in the audit log", "action", op, "subject", subject, "token", who.name, "id", x.id(), "error", err)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/cache/apiview"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
 )
 
@@ -26,7 +25,7 @@ func listDead(v view, q *RowListing, p *page) api.DeadLetters {
 }
 
 func deadOf(v view, d fsm.DeadLetter) api.DeadLetter {
-	return api.DeadLetter{Mapping: d.Mapping, PK: apiview.KeyParts(d.PK), Token: d.Token, AgeMs: v.since(d.BuriedAt), Attempts: d.Attempts, Failure: d.Failure, Detail: d.Detail}
+	return api.DeadLetter{Mapping: d.Mapping, PK: v.rowShown(d.Mapping, d.PK), Token: d.Token, AgeMs: v.since(d.BuriedAt), Attempts: d.Attempts, Failure: d.Failure, Detail: d.Detail}
 }
 
 // replayDead and discardDead process the dead letters in several log entries, each of which is complete by itself.

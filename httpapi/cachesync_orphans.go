@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 const orphanPageTimeout = 8 * time.Second
@@ -41,7 +43,15 @@ func (s *Server) listOrphans(ctx context.Context, query *orphanQuery) (*answer[a
 		return nil, problem(api.CodeTargetUnreachable, fmt.Sprintf("the keys could not be listed: %v; see quiesce cache status %s", err, record.Mapping))
 	}
 
-	out.Body.Keys = append(out.Body.Keys, keys...)
+	var isSecret bool
+	s.view(func(v view) { isSecret = v.hasSecretKey(record.Mapping) })
+	for _, key := range keys {
+		if isSecret { // a scan can return a key twice, so the client must be able to tell keys apart
+			digest := sha256.Sum256([]byte(key.Key))
+			key.Key = fmt.Sprintf("%s %x", text.Hidden, digest[:6])
+		}
+		out.Body.Keys = append(out.Body.Keys, key)
+	}
 	if next.Cursor != 0 {
 		out.Body.Cursor = fmt.Sprint(next.Cursor, ".", next.Life)
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/cache/apiview"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -116,7 +115,7 @@ func (s *Server) listEvents(v view, q *eventListing, p *page) api.Events {
 // eventOf returns an event as the API shows it. It also calls the Outbox, which must not read the state meanwhile,
 // because the caller is reading it.
 func (s *Server) eventOf(v view, e fsm.Event, blocked string) api.Event {
-	out := api.Event{Mapping: e.Mapping, PK: apiview.KeyParts(e.PK), State: api.EventPending, Blocked: blocked, Token: e.Token, AgeMs: v.since(e.EnqueuedAt),
+	out := api.Event{Mapping: e.Mapping, PK: v.rowShown(e.Mapping, e.PK), State: api.EventPending, Blocked: blocked, Token: e.Token, AgeMs: v.since(e.EnqueuedAt),
 		Attempts: e.Attempts, NextInMs: v.until(e.NextAt), Failure: e.Failure, Detail: e.Detail, Reconciliation: e.Reconciliation}
 	if s.cfg.Outbox.Sent(fsm.RowRef{Mapping: e.Mapping, PK: e.PK}) {
 		out.State, out.Blocked = api.EventSent, ""

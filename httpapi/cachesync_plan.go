@@ -58,9 +58,6 @@ func (s *Server) planCache(ctx context.Context, request *api.CacheRequest) (*ans
 	if err != nil {
 		return nil, err
 	}
-	if mapping.SpecOf(plan.Spec).HasSecretKey() {
-		hideRows(&plan)
-	}
 	return &answer[api.CachePlan]{Index: s.revision(), Body: plan}, nil
 }
 

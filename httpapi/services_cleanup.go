@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
+	"github.com/quiescehq/quiesce/internal/util/secret"
 )
 
 func (s *Server) newCleanup() operation[api.NewCleanup, api.CleanupID] {
@@ -140,7 +141,10 @@ func findCleanup(v view, id string) (api.Cleanup, uint64, fsm.Code) {
 
 func cleanupOf(v view, x fsm.Cleanup) api.Cleanup {
 	out := api.Cleanup{ID: x.ID, Target: x.Target, Patterns: x.Patterns, Service: x.Service, DryRun: x.DryRun, Reason: x.Reason, State: string(x.State), Why: x.Why,
-		Pattern: x.Pattern, Scanned: x.Scanned, Matched: x.Matched, Removed: x.Removed, Spared: x.Spared, Samples: x.Samples, AgeMs: v.since(x.CreatedAt), Index: x.Index}
+		Pattern: x.Pattern, Scanned: x.Scanned, Matched: x.Matched, Removed: x.Removed, Spared: x.Spared, AgeMs: v.since(x.CreatedAt), Index: x.Index}
+	for _, key := range x.Samples { // a pattern can match the keys of any program
+		out.Samples = append(out.Samples, secret.MaskKey(key))
+	}
 	if x.State == fsm.CleanupWaiting {
 		out.DueInMs = v.until(x.DueAt)
 	}

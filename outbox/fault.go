@@ -140,8 +140,8 @@ func shardFault(err error) *fault {
 	return f
 }
 
-// rowFault returns the fault for an error of package mapping about a row. Such errors contain column names and keys,
-// but no values.
+// rowFault returns the fault for an error of package mapping about a row. Such errors contain column names,
+// but no keys or values.
 func rowFault(class string, err error) *fault {
 	return &fault{blame: blameRow, class: class, detail: err.Error(), permanent: true, cause: err}
 }

@@ -200,7 +200,7 @@ func (r *run) hasUntrackedReads(done *report, settled int) bool {
 func (r *run) logDead(done *report) {
 	for i := range done.items {
 		if it := &done.items[i]; it.state == itemDead {
-			r.logger.Warn("events became dead letters", "mapping", done.rule.name, "pk", it.event.PK, "class", it.fault.class, "error", it.fault.cause)
+			r.logger.Warn("events became dead letters", "mapping", done.rule.name, "class", it.fault.class, "error", it.fault.cause)
 			return
 		}
 	}

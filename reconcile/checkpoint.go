@@ -42,8 +42,8 @@ func (p *reconciliation) checkpoint(ctx context.Context) error {
 		return nil
 	}
 	c := p.logged.Counts
-	return p.awaitApproval(ctx, fsm.ApproveCap, fmt.Sprintf("%d of %d rows differed and were repaired, which is the limit without an approval; the next row that differs is %s",
-		c.Repaired-p.logged.Filled, c.Rows, beyond.found.PK))
+	return p.awaitApproval(ctx, fsm.ApproveCap, fmt.Sprintf("%d of %d rows differed and were repaired, which is the limit without an approval",
+		c.Repaired-p.logged.Filled, c.Rows))
 }
 
 // allowance returns a function that reports whether the repairs of the next stretch are allowed. Filled keys are always

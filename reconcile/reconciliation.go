@@ -84,7 +84,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	shown, done := t.track(record)
 	defer done()
 	logger := t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping)
-	logger.Info("reconciliation runs", "mode", record.Mode, "cursor", record.Cursor)
+	logger.Info("reconciliation runs", "mode", record.Mode, "rows", record.Counts.Rows)
 	for attempt := 0; ; attempt++ {
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
 			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision), memory: t.memoryOf(record.ID),
@@ -99,7 +99,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 			} else if over.State == fsm.ReconciliationAwaitingApproval {
 				logger.Info("reconciliation is waiting for approval", "approval_for", over.ApprovalFor)
 			} else {
-				logger.Info("reconciliation interrupted", "reason", err, "cursor", p.logged.Cursor)
+				logger.Info("reconciliation interrupted", "reason", err, "rows", p.logged.Counts.Rows)
 			}
 			return p.asked
 		}

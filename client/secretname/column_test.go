@@ -23,18 +23,39 @@ func TestIsColumn_FindsSecretsInEverySpellingAndSparesTheirTwins(t *testing.T) {
 		"plurals and digits": {"tokens api_keys secrets password2 token_1 oauth2token passwordmd5 pwd1", "address2 token_count2"},
 		"unusual endings": {"passw user_passw passwrd passwordplain passwordbcrypt secretkeybase secretpin clientsecretstring",
 			"secretariat secretid passwordcount passwordlength"},
-		"abbreviations": {"privkey priv_key pswd psw pword tokenstring otpseed mfa_seed hmac_key master_key pin_hash", "seed pin privacy"},
-		"facts":         {"password_android token_wechat", "password_changed_at token_count api_key_id is_secret secret_name otp_enabled"},
-		"other words":   {"pass pw salt", "passenger passport compass bypass tokenizer secretary basalt footprint keyboard author_key"},
+		"abbreviations": {"privkey priv_key pswd psw pword tokenstring otpseed mfa_seed hmac_key master_key pin_hash", "seed privacy"},
+		"cards and codes": {"card_cvv cvc2 pin card_pin card_number ccNum sms_code otep authpass cryptopass header_authorization_encrypted",
+			"cvc_check pin_code spin pinned card_type zip_code phone_number authorization_id"},
+		"other meanings": {"password_hash token_secret", "PASSWORD_POLICY token_permissions boarding_pass password_algorithm"},
+		"facts":          {"password_android token_wechat", "password_changed_at token_count api_key_id is_secret secret_name otp_enabled"},
+		"other words":    {"pass pw salt", "passenger passport compass bypass tokenizer secretary basalt footprint keyboard author_key"},
 	} {
 		for name := range strings.FieldsSeq(c.secret) {
-			if !IsColumn(name) {
+			if !IsColumn("", name) {
 				t.Errorf("%s: %s counts as harmless, want secret", origin, name)
 			}
 		}
 		for name := range strings.FieldsSeq(c.harmless) {
-			if IsColumn(name) {
+			if IsColumn("", name) {
 				t.Errorf("%s: %s counts as secret, want harmless", origin, name)
+			}
+		}
+	}
+}
+
+func TestIsColumn_ReadsAPlainNameWithItsTable(t *testing.T) {
+	t.Parallel()
+	for want, columns := range map[bool]string{
+		true: `channels.key tokens.key redemptions.key otp_totp_totpdevice.key authtoken_token.key devices.community snmp.community
+			jos_users.activation user_mfa.options secret.data two_factor.scratch_hash oauth2_codes.code system_sms_code.code sessions.id
+			credit_cards.number APIToken.Value OAuthCode.Code Session.ID APIKey.Key User.PasswordHash .Password`,
+		false: `settings.value settings.key countries.code currencies.code posts.data users.id polls.options invoices.number forums.community
+			token_transfers.hash token_types.code password_policies.value possessions.value presets.data error_codes.code
+			tokens.name sessions.user_agent Setting.Value Country.Code .Key .Code`,
+	} {
+		for name := range strings.FieldsSeq(columns) {
+			if table, column, _ := strings.Cut(name, "."); IsColumn(table, column) != want {
+				t.Errorf("%s is secret: %t, want %t", name, !want, want)
 			}
 		}
 	}

@@ -592,7 +592,7 @@ func (a *addition) scanPrefix(ctx context.Context) error {
 	}
 	a.spec.OwnsPrefix = found.Matched == 0
 	example := strings.Join(found.Samples[:min(1, len(found.Samples))], "")
-	if example != "" && a.hidesRows {
+	if example != "" && (a.hidesRows || a.spec.HasSecretKey()) {
 		example = text.Hidden
 	}
 	for i, note := range a.plan.Notes {

@@ -478,7 +478,7 @@ func writeGuess(w io.Writer, key string, columns []mapping.Column, a attempt) {
 		if c.String {
 			line += ", string: true"
 		}
-		if secretname.IsColumn(c.Name) && !slices.Contains(a.spec.PrimaryKey, c.Name) {
+		if secretname.IsColumn(a.spec.Table, c.Name) && !slices.Contains(a.spec.PrimaryKey, c.Name) {
 			line += ", mask: true"
 		}
 		line += "}"

@@ -44,6 +44,8 @@ type Mapping struct {
 	showsRow     bool // see ShowsRow
 	masksAll     bool // a column was masked, and the columns are unknown now
 
+	secrets []string // the table's columns that look secret, except for those of the keys
+
 	formerFields   []string // see Residue
 	formerTypes    []string
 	addedFields    []string
@@ -90,6 +92,7 @@ func Compile(spec Spec, revision uint64, all []Column) (*Mapping, error) {
 	}
 	m := &Mapping{spec: spec, revision: revision, guardPrefix: spec.guardPrefix(), fold: spec.Fold != "", optional: spec.optional(), compact: spec.Codec >= codecCompact}
 	m.table = columns
+	m.secrets = slices.DeleteFunc(secretNames(spec.Table, columns), spec.identifiesRows)
 	m.zone = spec.resolveZone(&f)
 	m.standsIn = spec.Mode == Invalidate && len(PrimaryKeyOf(columns)) == 0
 	if m.standsIn {

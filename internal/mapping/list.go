@@ -100,7 +100,7 @@ func (m *Mapping) compileLists(f *faults, columns []Column) {
 
 		name := cmp.Or(spec.As, "rows")
 		m.lists, m.watched, m.columns = append(m.lists, l), append(m.watched, l), append(m.columns, Column{Name: name, Type: "json", Kind: KindJSON})
-		m.spec.Columns = append(m.spec.Columns, ColumnSpec{Name: name, Mask: l.Rows.hasMask()})
+		m.spec.Columns = append(m.spec.Columns, ColumnSpec{Name: name, Mask: len(secretNames(l.spec.Table, l.Rows.columns)) > 0 || l.Rows.Masks()})
 	}
 }
 

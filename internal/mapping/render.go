@@ -236,7 +236,7 @@ func (m *Mapping) negative() []byte {
 // noticing.
 func (m *Mapping) checkRow(tuple []string, row *Row) error {
 	if !slices.Equal(tuple, row.Key) {
-		return fmt.Errorf("%w: row %q was given for key %q", ErrUnrenderable, row.Key, tuple)
+		return fmt.Errorf("%w: a row was given for another key than its own", ErrUnrenderable)
 	}
 	if len(row.Values) != len(m.columns) {
 		return fmt.Errorf("%w: %d values for %d columns", ErrUnrenderable, len(row.Values), len(m.columns))

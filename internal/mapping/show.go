@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/client/secretname"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -31,8 +30,8 @@ func (m *Mapping) showRow(row *Row) string {
 	return m.show(w.Value, w.Fields)
 }
 
-// ShowActual returns what Redis holds for a key in the same form. If the mapping masks a column, everything that is not
-// the value of another column is masked, too: fields that the mapping does not know, and a value that does not consist
+// ShowActual returns what Redis holds for a key in the same form. If the table has a secret, everything that is not
+// the value of a harmless column is masked: fields that the mapping does not know, and a value that does not consist
 // of its columns. Of the latter it shows the length and a digest.
 func (m *Mapping) ShowActual(actual Actual, bytesMax int) string {
 	return text.Clip(m.showActual(actual), bytesMax)
@@ -55,24 +54,6 @@ func (m *Mapping) showActual(actual Actual) string {
 	return "(" + actual.Type + ")"
 }
 
-// HasSecretKey reports whether a column that identifies the rows or the keys looks secret. Reports then show no example of a row,
-// because its key and its value would both contain the secret.
-func (s Spec) HasSecretKey() bool {
-	return slices.ContainsFunc(slices.Concat(s.PrimaryKey, s.KeyColumns), secretname.IsColumn)
-}
-
-// Masks reports whether a part of the values must not be shown.
-func (m *Mapping) Masks() bool { return m.hasMask() }
-
-func (m *Mapping) hasMask() bool {
-	return m.masksAll || slices.ContainsFunc(m.spec.Columns, func(c ColumnSpec) bool { return c.Mask })
-}
-
-// hides reports whether the value of a member or field is hidden. It is for mappings with masked columns.
-func (m *Mapping) hides(field string) bool {
-	return !slices.ContainsFunc(m.spec.Columns, func(c ColumnSpec) bool { return c.Field() == field && !c.Mask })
-}
-
 func (m *Mapping) show(value []byte, fields []Field) string {
 	mask := m.hasMask()
 	switch {
@@ -83,7 +64,7 @@ func (m *Mapping) show(value []byte, fields []Field) string {
 	case m.spec.Encoding == JSON:
 		return m.showJSON(value)
 	case m.single() && m.spec.Mode != Invalidate:
-		return masked
+		return choose(m.Masks(), masked, string(value))
 	}
 	return opaque(Actual{Value: value})
 }

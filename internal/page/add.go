@@ -109,7 +109,7 @@ func plan(r *reader) data {
 		return out
 	}
 
-	out["Plan"], out["Warnings"], out["Command"] = found, warningsOf(found), addCommand(name, request)
+	out["Plan"], out["Warnings"], out["Command"] = found, append(warningsOf(found), secretsNamed(table, request)...), addCommand(name, request)
 	if len(found.Spec) > 0 {
 		spec := decodeSpec(r, found.Spec)
 		out["Spec"], out["Withheld"] = spec, withheldColumns(table, spec, r.query)
@@ -253,6 +253,16 @@ func warningsOf(p *api.CachePlan) (warnings []string) {
 	for _, note := range p.Notes {
 		if note.Topic == topicWarning {
 			warnings = append(warnings, note.Text)
+		}
+	}
+	return warnings
+}
+
+// secretsNamed returns a warning for each secret that the request names. A tick does that, and is made faster than a name is typed.
+func secretsNamed(table *api.Table, request api.CacheRequest) (warnings []string) {
+	for _, c := range table.Columns {
+		if slices.Contains(request.Columns, c.Name) && mapping.NewColumn(c.Name, c.Type, c.Nullable).LooksSecret(table.Name) {
+			warnings = append(warnings, "column "+c.Name+" looks secret, and everybody who can read Redis will be able to read it.")
 		}
 	}
 	return warnings

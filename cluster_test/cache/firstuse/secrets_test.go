@@ -115,7 +115,7 @@ func (u *user) recordWebhooks(name string) string {
 
 // checkRoutes fetches every GET route with each token, for every object that exists.
 func (u *user) checkRoutes(tokens []string) {
-	paths := u.everyPath()
+	paths := u.everyPath("accounts", "pages", "carts", "main")
 	leak := regexp.MustCompile(`.{0,200}(` + plantedKey + `|` + plantedValue + `|w#rd|w%23rd).{0,40}`)
 	for _, token := range tokens {
 		script := withCurl + `QUIESCE_TOKEN=$1; shift; for path; do echo; echo "$path"; call "$path" --max-time 2 -w ' %{http_code}' || true; done`
@@ -129,13 +129,12 @@ func (u *user) checkRoutes(tokens []string) {
 	}
 }
 
-func (u *user) everyPath() []string {
+func (u *user) everyPath(names ...string) []string {
 	var routes struct {
 		Paths map[string]struct{ Get *struct{} }
 	}
 	must(u.t, json.Unmarshal([]byte(u.Must(u.t, withCurl+"call /openapi.json")), &routes))
 
-	names := []string{"accounts", "pages", "carts", "main"}
 	var ids []string
 	for _, found := range regexp.MustCompile(`"id":(\d+)`).FindAllStringSubmatch(u.Must(u.t, withCurl+"call /v1/reconciliations; call /v1/cleanups"), -1) {
 		ids = append(ids, found[1])

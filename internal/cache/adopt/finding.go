@@ -158,10 +158,12 @@ func (f *Finding) HadRow(item Item, readable bool) bool {
 }
 
 // Shown returns a key if it has only the id of its row, and otherwise the template, because it may have an address or a secret.
-func (f *Finding) Shown(key string) string {
+// For a person who has asked for private data, it hides only a secret.
+func (f *Finding) Shown(key string, showsPrivate bool) string {
 	id := key[len(f.prefix):]
 	hasOnlyID := f.proposal.hasColumns() && f.proposal.reader.KeyIsPrimary()
-	if key != f.Template && !secret.MayShow(f.Template, id, hasOnlyID) {
+	mayShow := showsPrivate || secret.MayShow(f.Template, id, hasOnlyID)
+	if key != f.Template && (!mayShow || f.proposal.table.hasSecretKey(f.Template)) {
 		return "a key " + f.Template
 	}
 	return key

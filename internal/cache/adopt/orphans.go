@@ -207,7 +207,7 @@ func (f *OrphanFinder) classify(ctx context.Context, keys []string) error {
 		}
 
 		if value.Type != mapping.TypeNone {
-			f.Groups.Add(orphan.Classify(f.rule, keys[i], value), keys[i])
+			f.Groups.Add(orphan.Classify(f.rule, keys[i], value), f.rule.ShowKey(keys[i]))
 		}
 	}
 	return nil

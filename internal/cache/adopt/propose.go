@@ -437,7 +437,7 @@ func (p *proposer) describe(t *table, template string, g *group, values []mappin
 	if name := t.alarmingWord(g.name, t.columnsIn(template)); name != "" {
 		out.Caution = fmt.Sprintf("The word %q suggests data that exists only in Redis.", name)
 	}
-	if secret.InTemplate(template) {
+	if secret.InTemplate(template) || t.hasSecretKey(template) {
 		out.Example = strings.ReplaceAll(g.name, hole, "*")
 	}
 	return out

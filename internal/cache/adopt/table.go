@@ -68,6 +68,11 @@ func (t *table) columnsIn(template string) []string {
 	return mapping.TemplateColumns(template, t.pattern.KeyColumnNames(t.columns))
 }
 
+// hasSecretKey reports whether the keys of a template must not be shown.
+func (t *table) hasSecretKey(template string) bool {
+	return mapping.Spec{Table: t.name, Key: template, KeyColumns: t.columnsIn(template)}.HasSecretKey(t.columns...)
+}
+
 func openTable(ctx context.Context, source *mysql.Source, name string) (t *table, err error) {
 	t = &table{source: source, name: name, stem: stemOf(name), spellings: spellingsOf(name), databaseSpellings: spellingsOf(source.Database())}
 	if t.columns, err = source.Columns(ctx, name); err != nil {

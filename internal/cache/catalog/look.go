@@ -122,7 +122,7 @@ func shownRow(rule *mapping.Mapping, row *mapping.Row) *api.KeyRow {
 			continue
 		}
 		value := text.Clip(cellText(c, row.Values[i]), shownBytesMax)
-		if rule.Spec().Columns[i].Mask {
+		if rule.MasksColumn(c.Name) {
 			value = maskedText
 		}
 		out.Values[c.Name] = &value

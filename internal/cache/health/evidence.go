@@ -40,7 +40,7 @@ func (f *Facts) evidence() api.Cache {
 		out.Example = &api.WrongKey{Key: f.maskedKey(f.OtherSpelling), Class: classSpelling}
 	}
 	if f.unkeyedNote() != "" {
-		out.UncachedRow = describeRow(f.unkeyed.Columns, f.unkeyed.Values)
+		out.UncachedRow = f.describeRow(f.unkeyed.Columns, f.unkeyed.Values)
 	}
 	if f.Spots.Off == "" {
 		out.SpotChecks = &api.SpotChecks{Rows: f.Spots.Hour.Rows, Different: f.Spots.Hour.Different,
@@ -76,7 +76,7 @@ func (f *Facts) shownKey(key string) string {
 	}
 
 	if len(fitting) == 0 { // the template spells its beginning in another way
-		mayShow = secret.MayShow(key, key, isPrimary)
+		mayShow = mayShow && secret.MayShow(key, key, isPrimary)
 	}
 	if mayShow {
 		return key

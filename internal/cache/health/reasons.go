@@ -328,7 +328,7 @@ func (f *Facts) uncomparableRows(last fsm.Comparison) *finding {
 // uncachedRow returns the finding for a row that can have no key or no value.
 func (f *Facts) uncachedRow(why string, pk []string) *finding {
 	found := unknown(api.CacheRowsNotComparable, why, f.repairCommand())
-	found.row = describeRow(f.Spec.PrimaryKey, pk)
+	found.row = f.describeRow(f.Spec.PrimaryKey, pk)
 	return found
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/client/secretname"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/text"
@@ -54,7 +53,7 @@ func (f *Facts) rowWithoutKey() *finding {
 	}
 
 	found := unknown(api.CacheRowsNotComparable, "a changed row cannot have a key, and only that row is left out: "+f.unkeyed.Why, f.repairCommand())
-	found.row = describeRow(f.unkeyed.Columns, f.unkeyed.Values)
+	found.row = f.describeRow(f.unkeyed.Columns, f.unkeyed.Values)
 	return found
 }
 
@@ -67,18 +66,16 @@ func (f *Facts) unkeyedNote() string {
 }
 
 // describeRow returns a text such as title="Re: hello", lang="en". Values without a column each are listed alone.
-func describeRow(columns, values []string) string {
+func (f *Facts) describeRow(columns, values []string) string {
 	parts := make([]string, len(values))
 	for i, value := range values {
 		parts[i] = strconv.Quote(text.Clip(value, shownValueBytesMax))
-		if len(columns) != len(values) {
-			continue
-		}
-
-		if secretname.IsColumn(columns[i]) {
+		if f.Spec.HasSecretKey() {
 			parts[i] = text.Hidden
 		}
-		parts[i] = fmt.Sprintf("%s=%s", columns[i], parts[i])
+		if len(columns) == len(values) {
+			parts[i] = fmt.Sprintf("%s=%s", columns[i], parts[i])
+		}
 	}
 	return strings.Join(parts, ", ")
 }

@@ -102,7 +102,7 @@ func (d *checking) inspect(ctx context.Context) (err error) {
 
 	d.noteShards(check.Shards)
 	for _, f := range check.Findings {
-		if (d.noRows || d.spec.HasSecretKey()) && f.Example != "" {
+		if d.noRows && f.Example != "" {
 			f.Reason = strings.ReplaceAll(f.Reason, f.Example, text.Hidden)
 		}
 		mendedNow := d.old != nil && f.Field == "table"

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/client/secretname"
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
@@ -33,9 +32,10 @@ func (d *checking) examineTemplates(ctx context.Context) error {
 		d.Saw(d.spec, found)
 	}
 
-	hinted := d.noRows // the hint names a key
+	hidesKeys := d.noRows || rule.HasSecretKey()
+	hinted := hidesKeys // the hint names a key
 	for _, t := range found {
-		if doubt := t.Tally.Doubt(t.Text, !d.noRows); doubt != "" {
+		if doubt := t.Tally.Doubt(t.Text, !hidesKeys); doubt != "" {
 			d.note("warning", "%s", doubt)
 		}
 		if t.Type != "" || !whole || slices.Contains(d.spec.MayBeAbsent, t.Text) {
@@ -277,7 +277,7 @@ func (d *draft) masked(columns []mapping.ColumnSpec) []mapping.ColumnSpec {
 	t := d.valueTables()[0]
 	columns = slices.Clone(columns)
 	for i, c := range columns {
-		columns[i].Mask = secretname.IsColumn(c.Name) && !t.isKey(t.column(c.Name)) && !slices.Contains(d.spec.PrimaryKey, c.Name)
+		columns[i].Mask = t.column(c.Name).LooksSecret(t.Name) && !t.isKey(t.column(c.Name)) && !slices.Contains(d.spec.PrimaryKey, c.Name)
 	}
 	return columns
 }

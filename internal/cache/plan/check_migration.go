@@ -87,8 +87,8 @@ func (d *draft) compareColumn(t valueTable, was mapping.Column) (c migratedColum
 	c.before = place{encoding: d.old.Encoding, list: listOf(*d.old, t), field: before.Field()}
 	c.after = place{encoding: d.spec.Encoding, list: listOf(d.spec, t), field: after.Field()}
 
-	hasSecretName := slices.ContainsFunc([]string{was.Name, now.Name, before.As, after.As}, secretname.IsColumn)
-	c.isSecret = hasSecretName || before.Mask || after.Mask
+	isSecretName := func(name string) bool { return secretname.IsColumn(t.Name, name) }
+	c.isSecret = slices.ContainsFunc([]string{was.Name, now.Name, before.As, after.As}, isSecretName) || before.Mask || after.Mask
 	return c, true
 }
 

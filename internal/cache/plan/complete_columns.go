@@ -97,6 +97,9 @@ func (d *draft) completeValues() error {
 	}
 
 	for _, t := range tables {
+		if err := d.questionSecrets(t); err != nil {
+			return err
+		}
 		d.addColumns(t)
 		if len(*t.cached) == 0 && len(d.unmatched) > 0 {
 			return invalid("exclude names %s, which may be any column of %s under another name; list the columns to cache", d.unmatched[0], t.Name)
@@ -127,6 +130,30 @@ func (t valueTable) lacks(flag, column string) error {
 	return invalid("--%s: table %q has no column %q; it has %s", flag, t.Name, column, strings.Join(columnNames(t.Table), ", "))
 }
 
+// questionSecrets concerns the columns that look secret, that the cache has already, and that the request does not name. Programs may read
+// them, so they are never dropped on a guess. If one has no mask, nobody has agreed to it either. So a list that is open is refused until a
+// person has decided, because a warning goes unread in a pipeline.
+func (d *draft) questionSecrets(t valueTable) error {
+	var undecided []string
+	for _, had := range t.former {
+		name := t.prefix + had.Name
+		isDecided := slices.Contains(d.added, name) || slices.Contains(d.exclude, name)
+		switch {
+		case isDecided || !t.looksSecret(t.column(had.Name)):
+		case *t.cached == nil && !had.Mask:
+			undecided = append(undecided, name)
+		case *t.cached == nil || (d.keepsColumns && !had.Mask && lists(*t.cached, had.Name)):
+			d.caution("column %s looks secret, and stays only because the cache has it already; name it under columns or exclude", name)
+		}
+	}
+
+	if len(undecided) > 0 {
+		return invalid("the cache copies what looks secret to Redis: %s. To remove that from its values, add %s. To keep it, list it with the other columns",
+			strings.Join(undecided, ", "), d.spellOption("--exclude", "exclude", undecided...))
+	}
+	return nil
+}
+
 // addColumns adds those that are named, or all if the list is open.
 func (d *draft) addColumns(t valueTable) {
 	all := *t.cached == nil || (t.prefix == "" && slices.Contains(d.added, "*"))
@@ -144,9 +171,6 @@ func (d *draft) addColumns(t valueTable) {
 		case slices.Contains(d.added, name), all && c.Kind != mapping.KindUnsupported:
 			keepsMask := t.hadColumn(c.Name, true) && !t.isKey(c)
 			*t.cached = append(*t.cached, mapping.ColumnSpec{Name: c.Name, As: d.keptField(t, c.Name), Mask: keepsMask})
-			if t.looksSecret(c) && !slices.Contains(d.added, name) {
-				d.caution("column %s looks secret, and stays only because the cache has it already; name it under columns or exclude", name)
-			}
 		case all:
 			d.note("left out", "column %s: values of type %s cannot be cached", name, c.Type)
 		case c.Kind != mapping.KindUnsupported:
@@ -172,7 +196,7 @@ func (d *draft) completeColumn(t valueTable, spec *mapping.ColumnSpec) {
 	if c.Kind == mapping.KindBinary && spec.Format == "" && d.spec.Encoding != mapping.Raw {
 		spec.Binary = cmp.Or(spec.Binary, mapping.BinaryHex)
 	}
-	if t.looksSecret(c) && !t.hadColumn(c.Name, false) {
+	if t.looksSecret(c) && !t.isKey(c) && !t.hadColumn(c.Name, false) {
 		spec.Mask = true
 	}
 }
@@ -187,11 +211,16 @@ func (t valueTable) isKey(c mapping.Column) bool {
 	return c.KeyPart > 0 || slices.Contains(t.keys, c.Name)
 }
 
-// looksSecret reports whether a column has the name of a secret, and a type that can hold one. Keys stay in any case.
+// looksSecret reports whether a column is cached only if it is named. One that is in the keys of Redis stays in any case.
 func (t valueTable) looksSecret(c mapping.Column) bool {
-	isFreeText := c.Collation != "" && c.Base() != "enum" && c.Base() != "set"
-	canHoldSecret := isFreeText || c.Kind == mapping.KindBinary || c.Kind == mapping.KindJSON || c.Base() == "uuid"
-	return canHoldSecret && !t.isKey(c) && secretname.IsColumn(c.Name)
+	isInKeys := slices.Contains(t.keys, c.Name) || (len(t.keys) == 0 && c.KeyPart > 0)
+	if t.prefix == "" && isInKeys {
+		return false
+	}
+
+	// A cache that exists may lack such a column because it once counted as a secret, and no plan adds a secret unasked.
+	mayBeWithheld := len(t.former) > 0 && !lists(t.former, c.Name) && c.IsFreeForm() && secretname.Resembles(c.Name)
+	return mayBeWithheld || c.LooksSecret(t.Name)
 }
 
 // hasFloat leaves out an embedded table that is spelled out, because exports have such tables without a codec.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -86,6 +87,8 @@ func TestSecret_NeedsATypeThatCanHoldOneAndIsNoKey(t *testing.T) {
 		{Name: "token", Type: "datetime"}:                                false,
 		{Name: "token", Type: "enum('a','b')", Collation: collation}:     false,
 		{Name: "token", Type: varchar, Collation: collation, KeyPart: 1}: false,
+		{Name: "pin", Type: "smallint"}:                                  true,
+		{Name: "pin", Type: "tinyint(1)"}:                                false,
 		{Name: "card_token", Type: varchar, Collation: collation}:        true,
 	} {
 		if got := table.looksSecret(columnOf(c)); got != want {
@@ -105,10 +108,9 @@ func TestSecret_ThatACacheHasStaysUntilItIsExcluded(t *testing.T) {
 
 	const all = "id refreshToken tokens secretary* posts.id posts.user_id posts.editToken"
 	for request, want := range map[string]string{
-		"add":                    all,
-		"add --columns *":        all,
-		"apply {embed: [posts]}": all,
-		h.export():               all,
+		"add":             all,
+		"add --columns *": all,
+		h.export():        all,
 		"add --exclude refreshToken,posts.editToken": "id tokens secretary* posts.id posts.user_id",
 	} {
 		plan := h.plan(h.request(request))
@@ -117,9 +119,62 @@ func TestSecret_ThatACacheHasStaysUntilItIsExcluded(t *testing.T) {
 		}
 	}
 
-	notes := h.plan(h.request("apply {embed: [posts]}")).Notes
+	notes := h.plan(h.request("add")).Notes
 	if !slices.ContainsFunc(notes, func(note api.CacheNote) bool { return strings.HasPrefix(note.Text, "column refreshToken looks secret") }) {
-		t.Errorf("got the notes %v, want a warning about the secret that the file does not name", notes)
+		t.Errorf("got the notes %v, want a warning about the secret that the command does not name", notes)
+	}
+
+	// A file without columns has never agreed to the secrets, and is refused until it decides on each.
+	for request, want := range map[string]string{
+		"apply {embed: [posts]}":                                           `exclude: ["refreshToken"]`,
+		"apply {embed: [posts], exclude: [refreshToken]}":                  `exclude: ["posts.editToken"]`,
+		"apply {embed: [posts], exclude: [refreshToken, posts.editToken]}": "",
+		"apply {columns: [id, refreshToken]}":                              "",
+	} {
+		obstacles := h.plan(h.request(request)).Obstacles
+		if (len(obstacles) > 0) != (want != "") || !strings.Contains(fmt.Sprint(obstacles), want) {
+			t.Errorf("%s has the obstacles %v, want the advice %q", request, obstacles, want)
+		}
+	}
+}
+
+func TestSecret_ThatACacheHasLeftOutIsNotAddedWhenItCountsAsHarmless(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.users.Columns = []api.TableColumn{column("id", "int"), column("password_policy", varchar), column("token_type", varchar)}
+	stored := mapping.SpecOf(w.plan(w.request("apply {}")).Spec)
+	if got, want := columnsWithMasks(stored), "id password_policy token_type"; got != want {
+		t.Errorf("a new cache has %q, want %q", got, want)
+	}
+
+	stored.Columns = stored.Columns[:1]
+	w.carryOut(api.CachePlan{Name: cache, Spec: encoded(stored), Setup: &api.MappingSetup{}})
+	for request, want := range map[string]string{
+		"apply {}":                        "id token_type",
+		"add --columns *":                 "id token_type",
+		"add --columns *,password_policy": "id password_policy* token_type",
+	} {
+		if got := columnsWithMasks(mapping.SpecOf(w.plan(w.request(request)).Spec)); got != want {
+			t.Errorf("%s caches %q, want %q", request, got, want)
+		}
+	}
+}
+
+func TestSecret_IsExemptOnlyAsAPartOfTheKeysOfRedis(t *testing.T) {
+	t.Parallel()
+	token := columnOf(api.TableColumn{Name: "token", Type: varchar, KeyPart: 1})
+	for name, c := range map[string]struct {
+		table valueTable
+		want  bool
+	}{
+		"the cache's own key":        {valueTable{}, false},
+		"a cache by another column":  {valueTable{keys: []string{"user_id"}}, true},
+		"an embedded table":          {valueTable{prefix: "logins."}, true},
+		"a parent, which it locates": {valueTable{prefix: "logins.", keys: []string{"token"}, isParent: true}, true},
+	} {
+		if got := c.table.looksSecret(token); got != c.want {
+			t.Errorf("the primary key of %s is left out: %t, want %t", name, got, c.want)
+		}
 	}
 }
 

@@ -266,7 +266,7 @@ func (t *template) countStale(key string, v verdict) {
 
 // addExample keeps the first key for each column, and the first one without a row.
 func (t *template) addExample(key string, v verdict) {
-	example := Example{Key: t.Shown(key)}
+	example := Example{Key: t.Shown(key, t.check.Values)}
 	if len(v.Differing) > 0 {
 		example.Column = v.Differing[0]
 	}
@@ -274,10 +274,7 @@ func (t *template) addExample(key string, v verdict) {
 	if len(t.result.Examples) == examplesMax || slices.ContainsFunc(t.result.Examples, isAlike) {
 		return
 	}
-	if t.check.Values {
-		example.Key = key
-	}
-	if t.check.Values && example.Column != "" {
+	if t.check.Values && example.Column != "" && !t.compared.MasksColumn(example.Column) && !t.compared.HasSecretKey() {
 		example.Redis = new(text.Clip(v.Cached, shownBytesMax))
 		example.MySQL = new(text.Clip(v.Stored, shownBytesMax))
 	}

@@ -37,7 +37,7 @@ func (c SampledColumn) Blanked() bool {
 	if c.isTime {
 		return c.filled == 0 && c.Differing > max(1, 4*c.Equal)
 	}
-	return c.filled == 0 && (c.Differing > max(1, c.Equal) || secretname.IsColumn(c.Spec.Name))
+	return c.filled == 0 && (c.Differing > max(1, c.Equal) || secretname.IsColumn("", c.Spec.Name))
 }
 
 // isBlank reports whether a member is NULL, empty, a row of stars, or Go's zero time.
