@@ -65,11 +65,13 @@ func (s *secretSearch) searchFields(t reflect.Type, table, path string, index []
 			continue
 		}
 
-		hasSecretName := secretname.IsColumn(f.Name) || secretname.IsColumn(keytemplate.TaggedColumn(f.Tag))
+		looksSecret := func(column string) bool {
+			return secretname.IsColumn(table, column) && canHoldSecret(f.Type, secretname.MayBeNumber(column), map[reflect.Type]bool{})
+		}
 		switch {
 		case f.Anonymous && f.Type.Kind() == reflect.Struct:
 			s.searchFields(f.Type, table, path, fieldIndex)
-		case f.IsExported() && hasSecretName && holdsText(f.Type, map[reflect.Type]bool{}):
+		case f.IsExported() && (looksSecret(f.Name) || looksSecret(keytemplate.TaggedColumn(f.Tag))):
 			s.found = append(s.found, path+"."+f.Name)
 		default:
 			s.search(f.Type, path+"."+f.Name)
@@ -77,8 +79,8 @@ func (s *secretSearch) searchFields(t reflect.Type, table, path string, index []
 	}
 }
 
-// holdsText reports whether a type can hold a secret, unlike a number, a flag or a time.
-func holdsText(t reflect.Type, seen map[reflect.Type]bool) bool {
+// canHoldSecret reports whether a type has a text or bytes, unlike a flag or a time. For a name such as PIN, an integer counts too.
+func canHoldSecret(t reflect.Type, mayBeNumber bool, seen map[reflect.Type]bool) bool {
 	if seen[t] || t.ConvertibleTo(reflect.TypeFor[time.Time]()) {
 		return false
 	}
@@ -87,13 +89,15 @@ func holdsText(t reflect.Type, seen map[reflect.Type]bool) bool {
 	switch t.Kind() {
 	case reflect.String, reflect.Interface:
 		return true
+	case reflect.Int, reflect.Int16, reflect.Int32, reflect.Int64, reflect.Uint, reflect.Uint16, reflect.Uint32, reflect.Uint64:
+		return mayBeNumber
 	case reflect.Slice, reflect.Array:
-		return t.Elem().Kind() == reflect.Uint8 || holdsText(t.Elem(), seen)
+		return t.Elem().Kind() == reflect.Uint8 || canHoldSecret(t.Elem(), mayBeNumber, seen)
 	case reflect.Pointer, reflect.Map:
-		return holdsText(t.Elem(), seen)
+		return canHoldSecret(t.Elem(), mayBeNumber, seen)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if f.Tag.Get("quiesce") != "-" && holdsText(f.Type, seen) {
+			if f.Tag.Get("quiesce") != "-" && canHoldSecret(f.Type, mayBeNumber, seen) {
 				return true
 			}
 		}

@@ -14,6 +14,11 @@ func refusalOf[V any](template string, options ...TypedOption) error {
 	return err
 }
 
+type (
+	apiToken struct{ Value string }
+	setting  struct{ Key, Value string }
+)
+
 type account struct {
 	Name           string
 	PasswordDigest string `json:"-"`
@@ -31,6 +36,8 @@ func TestNewTyped_RefusesAFieldThatLooksSecretAndNamesBothTags(t *testing.T) {
 		".Salt":                    refusalOf[struct{ Salt [16]byte }]("a:{name}"),
 		".APIKey, ":                refusalOf[struct{ APIKey, OTPSecret *string }]("a:{name}"),
 		".Other.Token":             refusalOf[struct{ Other struct{ Token string } }]("a:{token}"),
+		".PIN":                     refusalOf[struct{ PIN *int }]("a:{name}"),
+		"apiToken.Value":           refusalOf[apiToken]("a:{name}"),
 		".Hash": refusalOf[struct {
 			Hash []byte `gorm:"column:password_hash"`
 		}]("a:{name}"),
@@ -61,6 +68,7 @@ func TestNewTyped_TakesSecretsThatAreNamedAndTheirHarmlessTwins(t *testing.T) {
 
 	for name, err := range map[string]error{
 		"fields with tags":          refusalOf[named]("a:{name}"),
+		"a harmless type":           refusalOf[setting]("a:{name}"),
 		"facts about secrets":       refusalOf[facts]("a:{name}"),
 		"the column of the key":     refusalOf[*struct{ Token string }]("a:{token}"),
 		"a type with its own codec": refusalOf[account]("a:{name}", own),
