@@ -66,7 +66,7 @@ func TestCLI_MappingOfADistantMySQL(t *testing.T) {
 		t.Fatal(err)
 	}
 	distant := replies.New(t, replies.MySQL, dsn.Addr, 0, "")
-	dsn.Addr = distant.Addr
+	dsn.Addr, dsn.TLSConfig = distant.Addr, "false" // the proxy reads the packets
 	q := newCLI(t, harness.Start(t, harness.Options{Nodes: 1, MySQL: dsn.FormatDSN(), Redis: place.RedisAddr}))
 	distant.Slow(400 * time.Millisecond)
 	spec := filepath.Join(t.TempDir(), "things.yaml")

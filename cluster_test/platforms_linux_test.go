@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"

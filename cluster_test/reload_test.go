@@ -17,6 +17,7 @@ func TestHangup_NodeReloadsAndServesOn(t *testing.T) {
 	n := c.Nodes[0]
 	n.Signal(syscall.SIGHUP)
 	n.AwaitOutput("reloaded", time.Minute)
+	hangUp(c, map[string]string{"backup": "{keep: 7}"}, "backup: has no dir") // a start with this file is refused
 	c.Must(harness.Request{Method: http.MethodGet, Path: "/v1/locks"}, nil)
 	n.Term()
 	if code := n.Wait(); code != 0 {

@@ -75,7 +75,7 @@ func (w *world) deliverSpoiled(t *testing.T, run, redisReply, mysqlReply int, fa
 	before, beside := replies.New(t, replies.Redis, w.addr, redisReply, fault), replies.New(t, replies.MySQL, dsn.Addr, mysqlReply, fault)
 	defer before.Close()
 	defer beside.Close()
-	dsn.Addr = beside.Addr
+	dsn.Addr, dsn.TLSConfig = beside.Addr, "false" // the proxy reads the packets
 	source, err := mysql.Open(mysql.Config{Name: sourceName, DSN: dsn.FormatDSN()})
 	if err != nil {
 		t.Error(err)

@@ -101,7 +101,7 @@ func (s *spoiled) run(t *testing.T, redisReply, mysqlReply int, fault replies.Fa
 	beside := replies.New(t, replies.MySQL, dsn.Addr, mysqlReply, fault)
 	defer before.Close()
 	defer beside.Close()
-	dsn.Addr = beside.Addr
+	dsn.Addr, dsn.TLSConfig = beside.Addr, "false" // the proxy reads the packets
 	source, err := mysql.Open(mysql.Config{Name: "shop", DSN: dsn.FormatDSN(), QueryTimeout: 2 * time.Second})
 	if err != nil {
 		t.Error(err)

@@ -196,6 +196,9 @@ func (c *cli) connect(asked onceAsked, p *onceServers) (err error) {
 		return usage("%w", err)
 	}
 	parsed, _ := mysql.ParseAddress(dsn) // Open has accepted it
+	if parsed.Zone != "" {               // the mapping and --zone say how times are compared
+		parsed.Ignored = append(parsed.Ignored, "its time zone")
+	}
 	c.noteIgnored("--mysql", parsed.Ignored)
 	to, err := c.redisOf(asked, p.spec.Target)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/util/text"
@@ -60,11 +60,7 @@ func toYAML(text []byte) ([]byte, error) {
 		return nil, err
 	}
 	unstyle(&document)
-	var out bytes.Buffer
-	encoder := yaml.NewEncoder(&out)
-	encoder.SetIndent(2)
-	err := encoder.Encode(&document)
-	return out.Bytes(), err
+	return yaml.Dump(&document, yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1)) // scripts expect a value on one line
 }
 
 // escapedForYAML escapes the characters that JSON may hold as they are, and that YAML refuses or reads as something else.

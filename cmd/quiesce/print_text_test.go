@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
@@ -43,5 +43,14 @@ func TestAdvice_QuotesNames(t *testing.T) {
 		if _, said, _ := s.tell(args...); !strings.Contains(said, want) {
 			t.Errorf("%q: got %q, want it to contain %q", args, said, want)
 		}
+	}
+}
+
+func TestYAML_KeepsALongTextOnOneLine(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("word ", 40) + "end"
+	got, err := toYAML([]byte(`{"notes": [{"text": "` + long + `"}]}`))
+	if want := "notes:\n  - text: " + long + "\n"; err != nil || string(got) != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }

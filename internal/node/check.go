@@ -64,11 +64,7 @@ type trial struct {
 func Check(ctx context.Context, cfg config.Config) []Finding {
 	var findings []Finding
 	for _, warning := range cfg.Warnings {
-		verdict := Warned
-		if slices.ContainsFunc(cfg.Contradictions, func(text string) bool { return strings.HasSuffix(warning, text) }) {
-			verdict = Failed
-		}
-		findings = append(findings, Finding{verdict, "configuration", warning})
+		findings = append(findings, Finding{Warned, "configuration", warning})
 	}
 	if cfg.Exposed != "" {
 		findings = append(findings, Finding{Warned, "configuration", exposed})

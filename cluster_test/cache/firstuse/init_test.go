@@ -23,14 +23,14 @@ func TestInit_ThreeNodesRunFromCopiesOfOneFolder(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
-	command := `quiesce-node init made --mysql "$M?useSSL=false&serverTimezone=UTC" --redis "$R" --nodes ` +
+	command := `quiesce-node init made --mysql "$M?useSSL=false&useUnicode=true&serverTimezone=Asia/Shanghai" --redis "$R" --nodes ` +
 		strings.Join([]string{harness.FreeAddrs(t, 2), harness.FreeAddrs(t, 2), harness.FreeAddrs(t, 2)}, ",")
 	u.want(command+" </dev/null", 64, "nobody has answered")
 	u.want("echo n | "+command, 1, "CREATE USER", "nothing was changed")
 	if u.want("test ! -e made", 0); u.accounts() != 0 {
 		t.Fatal("an account was created after a no")
 	}
-	u.want(command+" --yes", 0, "are ignored: serverTimezone", "Copy the folder", "n3.yaml")
+	u.want(command+" --yes", 0, "are ignored: useUnicode", "Copy the folder", "n3.yaml")
 	sums := u.Must(t, "find made -type f | sort | xargs sha256sum")
 	u.want(command+" --yes", 0, "is set up already")
 	u.want(strings.Replace(command, `"$R"`, `"$R/2"`, 1)+" --yes", 1, "is for other servers or nodes")
@@ -50,6 +50,7 @@ func TestInit_ThreeNodesRunFromCopiesOfOneFolder(t *testing.T) {
 		t.Errorf("the node's own account is criticized:\n%s", out)
 	}
 	u.followsAChange("desk")
+	u.want("grep -c timezone=Asia/Shanghai made/n1.yaml", 0)
 
 	for _, node := range nodes {
 		must(t, node.Signal(syscall.SIGKILL))

@@ -77,8 +77,8 @@ func TestParseRedis_ReadsWhatFrameworksWrite(t *testing.T) {
 
 func TestParse_NamesTheOptionsThatItIgnores(t *testing.T) {
 	t.Parallel()
-	m, err := ParseMySQL("jdbc:mysql://db/shop?serverTimezone=UTC&useSSL=true&enabledTLSProtocols=TLSv1.2")
-	if want := []string{"serverTimezone", "enabledTLSProtocols"}; err != nil || !reflect.DeepEqual(m.Ignored, want) {
+	m, err := ParseMySQL("jdbc:mysql://db/shop?useUnicode=true&useSSL=true&enabledTLSProtocols=TLSv1.2")
+	if want := []string{"useUnicode", "enabledTLSProtocols"}; err != nil || !reflect.DeepEqual(m.Ignored, want) {
 		t.Errorf("got the ignored options %v, %v; want %v", m.Ignored, err, want)
 	}
 	if m, err := ParseMySQL("Server=db;Pwd=abc;def"); err != nil || !reflect.DeepEqual(m.Ignored, []string{"(unreadable)"}) {

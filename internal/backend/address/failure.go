@@ -10,7 +10,7 @@ import (
 )
 
 // PasswordsFileHint follows the refusal of a password, because a shell or YAML would have removed these characters.
-const PasswordsFileHint = "In the file passwords, quotes, trailing spaces and a trailing comment are part of the password"
+const PasswordsFileHint = "In the file passwords, quotes and a trailing comment are part of the password"
 
 // Failure is why a connection could not be made. It is the cause of whatever was to be done over the connection.
 type Failure struct {

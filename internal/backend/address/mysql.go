@@ -3,6 +3,7 @@ package address
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,7 +15,8 @@ type MySQL struct {
 	Addr           string // host:port
 	Socket         string // path of a Unix socket, which is used instead
 	Database       string
-	Cleartext      bool // the password may be sent as it is, which IAM, PAM and LDAP need
+	Cleartext      bool   // the password may be sent as it is, which IAM, PAM and LDAP need
+	Zone           string // in which the application stores its times; it may be one that nobody else can know, such as Local
 	Encryption
 	Ignored []string // names of options
 }
@@ -112,6 +114,8 @@ func (m *MySQL) Take(options []Option) error {
 			m.Socket = strings.Trim(o.Value, "()")
 		case "allowcleartextpasswords", "enablecleartextplugin":
 			m.Cleartext = isOn(o.Value)
+		case "servertimezone", "connectiontimezone", "timezone", "loc":
+			m.Zone = zoneName(o.Value)
 		default:
 			if taken, err := encryption.take(o); err != nil {
 				return err
@@ -125,9 +129,23 @@ func (m *MySQL) Take(options []Option) error {
 	return nil
 }
 
+// zoneOffset matches GMT+8, UTC-03:30 and +0800. A plus that was not escaped may have become a space.
+var zoneOffset = regexp.MustCompile(`^(?:GMT|UTC)?([-+ ])(\d\d?):?(\d\d)?$`)
+
+// zoneName returns a driver's name of a time zone as a mapping spells it.
+func zoneName(written string) string {
+	if part := zoneOffset.FindStringSubmatch(written); part != nil {
+		return fmt.Sprintf("%s%02s:%02s", strings.Replace(part[1], " ", "+", 1), part[2], part[3])
+	}
+	if slices.Contains([]string{"utc", "gmt", "z"}, strings.ToLower(written)) {
+		return "UTC"
+	}
+	return written
+}
+
 // URL returns a URL that [ParseMySQL] reads as m, without the ignored options.
 func (m MySQL) URL() string {
-	options := append(m.Encryption.options(), Option{"socket", m.Socket})
+	options := append(m.Encryption.options(), Option{"socket", m.Socket}, Option{"timezone", m.Zone})
 	if m.Mode == Preferred && m.Socket == "" {
 		options = options[1:]
 	}

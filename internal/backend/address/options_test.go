@@ -128,8 +128,8 @@ var mysqlWishes = []wish{
 	{"MySqlConnector", dotNet + "SslMode=VerifyCA;CACertificateFile={ca}", verifyCA},
 	{"MySqlConnector", dotNet + "SslMode=VerifyFull;SslCa={ca}", identity},
 
-	{"go-sql-driver", goDSN, unsaid},
-	{"go-sql-driver", goDSN + "tls=", unsaid},
+	{"go-sql-driver", goDSN, preferred},
+	{"go-sql-driver", goDSN + "tls=", preferred},
 	{"go-sql-driver", goDSN + "tls=false", disabled},
 	{"go-sql-driver", goDSN + "tls=preferred", preferred},
 	{"go-sql-driver", goDSN + "tls=Skip-Verify", required},

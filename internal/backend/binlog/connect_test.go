@@ -33,7 +33,7 @@ func greeter(t *testing.T, plugin string) *Server {
 			conn.Close()
 		}
 	})
-	server, err := Open(mysql.Config{Name: "main", DSN: "reader:secret@tcp(" + listener.Addr().String() + ")/shop"}, &mysql.Source{})
+	server, err := Open(mysql.Config{Name: "main", DSN: "reader:secret@tcp(" + listener.Addr().String() + ")/shop?tls=false"}, &mysql.Source{})
 	if err != nil {
 		t.Fatal(err)
 	}

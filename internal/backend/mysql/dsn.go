@@ -68,10 +68,13 @@ func parseEither(dsn string) (*mysql.Config, address.MySQL, error) {
 		parsed.Addr, parsed.Socket = "localhost:3306", session.Addr
 	}
 	err := parsed.Take(driverOptions(dsn, session))
+	if parsed.Socket == "" && session.TLS == nil { // otherwise a program may have registered its own configuration
+		parsed.Mode = cmp.Or(parsed.Mode, address.Preferred)
+	}
 	return session, parsed, err
 }
 
-// driverOptions returns the option tls of an address in the form of the Go driver, and the options that the driver does
+// driverOptions returns the options tls and loc of an address in the form of the Go driver, and the options that the driver does
 // not know. It reads them from the text, because the driver keeps only the last value of each, and none without a value.
 func driverOptions(dsn string, session *mysql.Config) (options []address.Option) {
 	registered := !slices.Contains([]string{"", "true", "false", "skip-verify", "preferred"}, session.TLSConfig) // by a program
@@ -85,7 +88,7 @@ func driverOptions(dsn string, session *mysql.Config) (options []address.Option)
 		if isMode && fallsBack && strings.EqualFold(value, "skip-verify") {
 			value = "preferred" // which is the driver's word for these two together
 		}
-		if isMode || unknown || !hasValue {
+		if isMode || name == "loc" || unknown || !hasValue {
 			options = append(options, address.Option{Name: name, Value: value})
 		}
 	}

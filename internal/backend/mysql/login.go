@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/go-sql-driver/mysql"
 
@@ -60,6 +61,9 @@ func (e explainer) Connect(ctx context.Context) (driver.Conn, error) {
 	case errors.Is(err, mysql.ErrNoTLS):
 		text, lasting = fmt.Sprintf("MySQL offers no TLS, which %s or a tls setting asks for; turn it on at the server, "+
 			"or write ssl-mode=DISABLED in place of all that asks for it", e.setting), true
+	case text == "" && strings.Contains(err.Error(), "tls: "): // the library has no type for these errors
+		text = fmt.Sprintf("MySQL offers TLS, but the handshake fails; if the server or its proxy lacks TLS 1.2 or a modern cipher, "+
+			"update it, or add ssl-mode=DISABLED to %s", e.setting)
 	case text == "" && ctx.Err() == nil && isNoGreeting(err):
 		text = fmt.Sprintf("the server at the address in %s does not answer as MySQL does; check the port, and whether MySQL hangs", e.setting)
 	case text == "":

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -135,7 +136,7 @@ func poolKey(cfg Config) string {
 // Account returns a text that is equal for two configurations with the same server and account. It contains the password.
 func (cfg Config) Account() string {
 	parsed, _ := ParseAddress(cfg.DSN) // opening the account reports an error
-	parsed.Database = ""
+	parsed.Database, parsed.Zone = "", ""
 	return cfg.Host + " " + parsed.Socket + " " + parsed.URL()
 }
 
@@ -180,6 +181,9 @@ func parseDSN(cfg Config) (*mysql.Config, error) {
 		}
 	}
 	session.Collation = ""
+	if strings.Contains(cfg.DSN, "charset=") { // that of the application, such as gbk, may be unsafe for the next setting
+		_ = session.Apply(mysql.Charset("utf8mb4", "")) // it never fails
+	}
 	session.InterpolateParams = true // always use the text protocol, because the binary one prints floats and times differently
 	session.ParseTime = false
 	_ = session.Apply(mysql.TinyInt1IsBool(false)) // it never fails

@@ -66,7 +66,7 @@ func TestOpen_SlowServerIsReachedByLaterCalls(t *testing.T) {
 	const late, queryTimeout = 700 * time.Millisecond, 2 * time.Second
 	distant := replies.New(t, replies.MySQL, cfg.Addr, 0, "")
 	distant.Slow(late)
-	cfg.Addr = distant.Addr
+	cfg.Addr, cfg.TLSConfig = distant.Addr, "false" // the proxy reads the packets
 	source := open(t, mysql.Config{Name: "shop", DSN: cfg.FormatDSN(), QueryTimeout: queryTimeout})
 	failed := 0
 	for until := time.Now().Add(time.Minute); ; failed++ {

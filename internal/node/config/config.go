@@ -67,9 +67,7 @@ type Config struct {
 	Dev     bool   `yaml:"-"`
 	Exposed string `yaml:"-"` // the path of the file, if it has passwords and everyone on the machine can read it
 
-	Warnings []string `yaml:"-"` // about input that is accepted, but hardly does what its author wants
-
-	Contradictions []string `yaml:"-"` // those of the warnings for which a check fails. A node that has run with them still starts
+	Warnings []string `yaml:"-"` // about the options of addresses that only concern an application
 
 	Referred []string `yaml:"-"` // the files with secrets to which it refers
 

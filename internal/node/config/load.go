@@ -178,6 +178,7 @@ func Load(args []string, getenv func(string) string, out io.Writer) (Config, err
 	}
 
 	// A flag wins over a variable, and a variable over the file. An error in an overridden setting names no line of the file.
+	var overridden []string
 	for _, s := range c.settings() {
 		value, from := getenv(s.variable()), s.variable()
 		if text, ok := given[s.key]; ok {
@@ -189,11 +190,14 @@ func Load(args []string, getenv func(string) string, out io.Writer) (Config, err
 			return Config{}, UsageError{Err: fmt.Errorf("%s: %w", from, err)}
 		}
 		delete(lines, s.key)
+		overridden = append(overridden, s.key)
 	}
 
-	c.warnOfIdleBlocks(*file, lines, func(s setting) bool { return given[s.key] != "" || getenv(s.variable()) != "" })
 	c.certificates = c.digestCertificates()
-	return c, withLines(c.Validate(), *file, lines)
+	if err := c.Validate(); err != nil {
+		return c, withLines(err, *file, lines)
+	}
+	return c, withLines(c.refuseIdleBlocks(lines, overridden), *file, lines)
 }
 
 // LoadFile reads a file without the flags and the variables of settings, which belong to a node that starts elsewhere. getenv serves only
@@ -209,7 +213,6 @@ func LoadFile(path, keyFile string, getenv func(string) string) (Config, error) 
 	if _, err := os.Stat(keyFile); err == nil && c.ClusterKey == "" {
 		c.ClusterKey = keyFile
 	}
-	c.warnOfIdleBlocks(path, lines, func(setting) bool { return false })
 	return c, withLines(c.Validate(), path, lines)
 }
 
@@ -255,10 +258,6 @@ func (c *Config) readFile(path string, getenv func(string) string) (map[string]i
 		return nil, fmt.Errorf("configuration file %s: %w", path, err)
 	}
 
-	for _, warning := range parsed.warnings {
-		c.Warnings = append(c.Warnings, fmt.Sprintf("configuration file %s: %s", path, warning))
-	}
-
 	if reference.Match(b) {
 		c.follow(b, dir, getenv)
 	}
@@ -280,6 +279,9 @@ func withLines(err error, file string, lines map[string]int) error {
 	}
 
 	var faults []error
+	if file != "" && len(lines) == 0 {
+		faults = append(faults, fmt.Errorf("configuration file %s sets nothing; quiesce-node init writes a complete one", file))
+	}
 	for _, fault := range joined.Unwrap() {
 		if m := subject.FindStringSubmatch(fault.Error()); m != nil {
 			server := m[1] + "s." + m[2]

@@ -32,6 +32,7 @@ func TestLoad_SwitchesNeedNoValueAndMayHaveOne(t *testing.T) {
 func TestLoad_ReadsVariablesAsPeopleWriteThem(t *testing.T) {
 	t.Parallel()
 	c, err := Load([]string{"-config", configtest.File(t, configtest.Good)}, configtest.Env("QUIESCE_OUTAGE_MAX", "1d", "QUIESCE_BACKUP_KEEP", "3",
+		"QUIESCE_BACKUP_DIR", "/backups",
 		"QUIESCE_HTTP_HOSTS", "A.example, b.example:7400 https://c.example/ [::1]:1,", "QUIESCE_EXPECT", "n1 = 127.0.0.1:9101 n2=127.0.0.1:9102,"), io.Discard)
 	if err != nil || !slices.Equal(c.Hosts(), []string{"a.example", "b.example", "c.example", "::1"}) || len(c.Expect) != 2 || c.OutageMax != 24*time.Hour || c.Backup.Keep != 3 {
 		t.Errorf("got %q, %+v, %v; want the hosts a, b and c.example and ::1, 2 expected nodes, outage_max 24h and 3 kept backups",
@@ -39,20 +40,35 @@ func TestLoad_ReadsVariablesAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-func TestLoad_WhatStartedBeforeStartsWithAWarning(t *testing.T) {
+func TestLoad_RefusesWhatItWouldIgnoreOrChange(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		configtest.Good + "---\nlog_level: debug\n":                                        "line 12: a second document",
 		configtest.WithStores(`dsn: "u@tcp(a:1)/b", tls: {enabled: false}`, `addr: "a:1"`): "line 10: sources.main.tls.enabled: unknown setting",
 		configtest.WithStores(`dsn: "u:${DB_PASSWORD}@tcp(a:1)/b"`, `addr: "a:1"`):         "line 10: sources.main.dsn: a variable in the form of a shell is not replaced: write ${env:NAME}",
 		configtest.WithStores(`dsn: "u@tcp(a:1)/b"`, `addr: "a:1", db: 010`):               "line 11: targets.cache.db: would count as 8",
+		configtest.WithStores(`dsn: "u@tcp(a:1)/b", tls: `, `addr: "a:1"`):                 "line 10: sources.main.tls: is empty",
+		configtest.Good + "backup: {dir: /b, keep: 1.000}":                                 "line 12: backup.keep: would count as 1",
+		configtest.Good + "webhooks:\n- url: http://a\n  secret: #k3Y":                     "line 14: webhooks[0].secret: a value that begins with # needs quotes",
+		configtest.Good + "webhooks:\n- url: http://a\n  secret: !k3Y":                     "line 14: webhooks[0].secret: a value that begins with ! needs quotes",
+		configtest.Good + "webhooks:\n- url: http://a\n  secret: &k3Y":                     "line 14: webhooks[0].secret: a value that begins with & needs quotes",
 	} {
-		if c, err := loadText(t, text); err != nil || len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], "node.yaml: "+want) {
-			t.Errorf("%q, %v\nwant %s", c.Warnings, err, want)
+		if _, err := loadText(t, text); err == nil || !strings.Contains(err.Error(), "node.yaml: "+want) {
+			t.Errorf("got %v\nwant %s", err, want)
 		}
 	}
 	if c, err := loadText(t, configtest.Good); err != nil || c.Warnings != nil {
 		t.Errorf("a sound file: %q, %v", c.Warnings, err)
+	}
+}
+
+func TestLoad_EmptyFileIsNamedUnlessFlagsSuffice(t *testing.T) {
+	t.Parallel()
+	if _, err := loadText(t, "# later\n"); err == nil || !strings.Contains(err.Error(), "node.yaml sets nothing") {
+		t.Errorf("got %v, want the empty file as the cause", err)
+	}
+	if _, err := loadText(t, "", "-dev"); err != nil {
+		t.Errorf("got %v, want a node that has its settings from flags", err)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/backend/address"
@@ -32,27 +31,27 @@ type parsing struct {
 	dir       string         // of the file
 	files     []string       // to which it refers
 	lines     map[string]int // of the settings
-	warnings  []string
-	passwords bool // the text itself contains one
+	passwords bool           // the text itself contains one
 }
 
 // parse reads the text of a configuration file. Settings that are not in it stay unchanged.
 func (c *Config) parse(content []byte, dir string, getenv func(string) string) (p *parsing, err error) {
 	p = &parsing{getenv: getenv, dir: dir}
-	p.lines, err = yamlfile.Reader{Tag: "yaml", Text: p.replaceReferences, Warn: p.warn}.Decode(content, c)
-	c.resolveTargets(p.lines, p.warn)
-	c.noteIgnoredOfSources(p.warn)
-	return p, err
+	p.lines, err = yamlfile.Reader{Tag: "yaml", Text: p.replaceReferences}.Decode(content, c)
+	if err != nil {
+		return p, err
+	}
+	c.noteIgnoredOfSources()
+	return p, c.resolveTargets(p.lines)
 }
-
-func (p *parsing) warn(message string) { p.warnings = append(p.warnings, message) }
 
 // replaceReferences returns a value with the secrets to which it refers.
 func (p *parsing) replaceReferences(at yamlfile.Place, written string) (string, error) {
 	own := reference.ReplaceAllString(written, "")
 	p.passwords = p.passwords || hasPassword(at.Name(), own)
 	if shellVariable.MatchString(own) {
-		p.warn(at.String() + ": a variable in the form of a shell is not replaced: write ${env:NAME}")
+		return "", errors.New("a variable in the form of a shell is not replaced: write ${env:NAME}, " +
+			"or put a value that really has this form into a file, and write ${file:PATH}")
 	}
 	var faults []error
 	inAccount := len(reference.FindAllString(accountOf(written), -1)) // these come first
@@ -60,7 +59,7 @@ func (p *parsing) replaceReferences(at yamlfile.Place, written string) (string, 
 		part := reference.FindStringSubmatch(text)
 		value, err := p.referred(part[1], part[2])
 		if value != strings.TrimSpace(value) || strings.Contains(value, "\n") {
-			p.warn(fmt.Sprintf("%s: %s has several lines, or spaces at an end, and they count as a part of the value", at, part[2]))
+			err = fmt.Errorf("%s has several lines, or spaces at an end: remove them, or write the value here in quotes", part[2])
 		}
 		faults = append(faults, err)
 		isAddress := at.Name() == "dsn" || at.Name() == "addr"
@@ -115,7 +114,7 @@ func (p *parsing) referred(kind, name string) (string, error) {
 // PasswordsFile is beside the configuration file, and has lines of the form NAME=PASSWORD.
 const PasswordsFile = "passwords"
 
-// readPassword returns the password of the first line with a name, and warns of later lines that have another one.
+// readPassword returns the password with a name. Several lines may have that name only if they agree.
 func (p *parsing) readPassword(path, name string) (string, error) {
 	content, err := textfile.Read(path, configBytesMax)
 	if err != nil {
@@ -123,17 +122,14 @@ func (p *parsing) readPassword(path, name string) (string, error) {
 	}
 
 	first, firstLine := "", 0
-	for i, line := range strings.Split(string(content), "\n") {
-		password, found := strings.CutPrefix(strings.TrimRight(line, "\r"), name+"=")
+	for i, line := range textfile.Lines(string(content)) {
+		password, found := strings.CutPrefix(line, name+"=")
 		switch {
 		case !found || password == "" || password == first:
 		case first == "":
 			first, firstLine = password, i+1
 		default:
-			warning := fmt.Sprintf("%s has %s in lines %d and %d, and only line %[3]d counts; delete the outdated line", path, name, firstLine, i+1)
-			if !slices.Contains(p.warnings, warning) { // several settings refer to the same password
-				p.warn(warning)
-			}
+			return "", fmt.Errorf("%s has %s in lines %d and %d; delete the outdated line", path, name, firstLine, i+1)
 		}
 	}
 

@@ -34,13 +34,15 @@ func TestSecrets_ComeFromFilesAndTheEnvironment(t *testing.T) {
 	}
 }
 
-func TestSecrets_NameWithTwoPasswordsKeepsTheFirstAndIsReported(t *testing.T) {
+func TestSecrets_NameWithTwoPasswordsIsRefused(t *testing.T) {
 	t.Parallel()
 	for passwords, want := range map[string]string{
-		"db=old\nother=x\ndb=new\n": "has db in lines 1 and 3, and only line 1 counts",
-		"\r\ndb=old\r\ndb=new":      "has db in lines 2 and 3, and only line 2 counts",
+		"db=old\nother=x\ndb=new\n": "has db in lines 1 and 3;",
+		"\r\ndb=old\r\ndb=new":      "has db in lines 2 and 3;",
+		"db=old \n":                 "db has several lines, or spaces at an end",
 
 		// In these files, no line that the configuration needs is without effect.
+		"other=x\rdb=old\r":                "",
 		"db=old\ndb=old\n":                 "",
 		"db=\n#db=new\ndb=old\ndb2=new\n":  "",
 		"db=old\nunused=one\nunused=two\n": "",
@@ -51,12 +53,11 @@ func TestSecrets_NameWithTwoPasswordsKeepsTheFirstAndIsReported(t *testing.T) {
 		}
 
 		c, err := Load([]string{"-config", path}, configtest.Env(), io.Discard)
-		if got := c.Targets["cache"].Password; err != nil || got != "old" {
-			t.Errorf("%q: got the password %q and the error %v, want the first one", passwords, got, err)
+		if got := c.Targets["cache"].Password; want == "" && (err != nil || got != "old") {
+			t.Errorf("%q: got the password %q and the error %v, want old", passwords, got, err)
 		}
-		warnings := strings.Join(c.Warnings, "\n")
-		if len(c.Warnings) != min(1, len(want)) || !strings.Contains(warnings, want) || strings.Contains(warnings, "new") {
-			t.Errorf("%q: got the warnings %q, want only %q", passwords, c.Warnings, want)
+		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "new") {
+			t.Errorf("%q: got %v, want %q without a password", passwords, err, want)
 		}
 	}
 }

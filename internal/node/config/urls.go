@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -40,55 +41,49 @@ func (t TargetConfig) Resolved() (_ TargetConfig, ignored []string, err error) {
 	return t, a.Ignored, nil
 }
 
-// overridden returns the settings that name another place than the address does. Database 0 in the address names none,
+// overridden returns a setting that names another place than the address does, or "". Database 0 in the address names none,
 // because init always writes a number.
-func (t TargetConfig) overridden(hasDB bool) (settings []string) {
+func (t TargetConfig) overridden(hasDB bool) string {
 	a, _ := address.ParseRedis(t.Addr, t.Password) // Validate reports an error
-	if hasDB && a.DB != 0 && t.DB != a.DB {
-		settings = append(settings, "db")
+	switch {
+	case hasDB && a.DB != 0 && t.DB != a.DB:
+		return "db"
+	case t.MasterName != "" && a.MasterName != "" && t.MasterName != a.MasterName:
+		return "master_name"
 	}
-	if differ(t.MasterName, a.MasterName) {
-		settings = append(settings, "master_name")
-	}
-	return settings
+	return ""
 }
 
-// differ reports whether two values are both set, and are not the same.
-func differ[T comparable](a, b T) bool {
-	var unset T
-	return a != unset && b != unset && a != b
-}
-
-// resolveTargets resolves each target that can be. Validate reports the others.
-func (c *Config) resolveTargets(lines map[string]int, warn func(string)) {
+// resolveTargets resolves each target that can be, and refuses a setting that contradicts its address. Validate reports other faults.
+func (c *Config) resolveTargets(lines map[string]int) error {
 	for _, name := range sortedKeys(c.Targets) {
 		target := "targets." + name
-		for _, setting := range c.Targets[name].overridden(lines[target+".db"] > 0) {
-			contradiction := target + "." + setting + " contradicts " + target + ".addr; remove the one that is wrong"
-			c.Contradictions = append(c.Contradictions, contradiction)
-			warn(contradiction)
+		if setting := c.Targets[name].overridden(lines[target+".db"] > 0); setting != "" {
+			setting = target + "." + setting
+			return fmt.Errorf("line %d: %s: contradicts %s.addr; remove the one that is wrong", lines[setting], setting, target)
 		}
 
 		if t, ignored, err := c.Targets[name].Resolved(); err == nil {
 			c.Targets[name] = t
-			noteIgnored(warn, "targets."+name+".addr", ignored)
+			c.noteIgnored(target+".addr", ignored)
 		}
 	}
+	return nil
 }
 
 // noteIgnoredOfSources names the options of the sources' addresses that have no effect.
-func (c *Config) noteIgnoredOfSources(warn func(string)) {
+func (c *Config) noteIgnoredOfSources() {
 	for _, name := range sortedKeys(c.Sources) {
 		for _, account := range c.Sources[name].accounts() {
 			parsed, _ := mysql.ParseAddress(account.dsn) // Validate reports an error
-			noteIgnored(warn, "sources."+name+"."+account.setting, parsed.Ignored)
+			c.noteIgnored("sources."+name+"."+account.setting, parsed.Ignored)
 		}
 	}
 }
 
-func noteIgnored(warn func(string), setting string, ignored []string) {
+func (c *Config) noteIgnored(setting string, ignored []string) {
 	if len(ignored) > 0 {
-		warn(address.IgnoredNote(setting, ignored))
+		c.Warnings = append(c.Warnings, address.IgnoredNote(setting, ignored))
 	}
 }
 
@@ -112,6 +107,16 @@ func (c SourceConfig) settingOf(dsn func(SourceConfig) string) string {
 		named.Watch.DSN = "watch.dsn"
 	}
 	return dsn(named)
+}
+
+// Zones returns the time zone that the address of each source names, or "".
+func (c *Config) Zones() map[string]string {
+	zones := map[string]string{}
+	for name, source := range c.Sources {
+		parsed, _ := mysql.ParseAddress(source.DSN) // Validate reports an error
+		zones[name] = parsed.Zone
+	}
+	return zones
 }
 
 // UsersAndDatabases returns the user names and the databases that the accounts of a source have.

@@ -25,27 +25,16 @@ func TestTarget_IsWhereItsAddressAndItsSettingsSay(t *testing.T) {
 	}
 }
 
-func TestTarget_SettingOverridesTheAddressWithAWarning(t *testing.T) {
+func TestTarget_SettingMustNotContradictTheAddress(t *testing.T) {
 	t.Parallel()
-	for want, target := range map[string]TargetConfig{
-		"a:6379/3":                   {Addr: "redis://a/2", DB: 3},
-		"sentinel://a:26379/other/0": {Addr: "redis+sentinel://a/shop", MasterName: "other"},
+	for target, setting := range map[string]string{
+		`addr: "redis://a/2", db: 3`:                          "db",
+		`addr: "redis://a/2", db: 0`:                          "db",
+		`addr: "redis+sentinel://a/shop", master_name: other`: "master_name",
 	} {
-		var warnings []string
-		c := Config{Targets: map[string]TargetConfig{"cache": target}}
-		c.resolveTargets(map[string]int{"targets.cache.db": target.DB}, func(text string) { warnings = append(warnings, text) })
-		if got := c.Targets["cache"].Where(); got != want || len(warnings) != 1 || !strings.Contains(warnings[0], "contradicts") {
-			t.Errorf("%+v leads to %s, want %s; the warnings are %q", target, got, want, warnings)
-		}
-	}
-}
-
-func TestTarget_DatabaseZeroCanContradictTheAddress(t *testing.T) {
-	t.Parallel()
-	for target, want := range map[string]int{`addr: "redis://a/2", db: 0`: 1, `addr: "redis://a/2"`: 0, `addr: "redis://a/2", db: 2`: 0} {
-		c, err := loadText(t, configtest.WithStores(anySource, target))
-		if err != nil || len(c.Contradictions) != want {
-			t.Errorf("%s has the contradictions %q: %v", target, c.Contradictions, err)
+		_, err := loadText(t, configtest.WithStores(anySource, target))
+		if want := "line 11: targets.cache." + setting + ": contradicts"; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", target, err, want)
 		}
 	}
 }

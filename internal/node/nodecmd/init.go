@@ -295,7 +295,7 @@ func (r *initRun) completeAccount(ctx context.Context, servers *setup.Servers, n
 	asksForOutbox := r.triggers || r.outbox
 	r.outbox = source.Outbox.DSN != ""
 	if asksForOutbox && !r.outbox {
-		step(r.out, "changes", "--triggers and --outbox have no effect on a folder that exists; to add the outbox, run: %s %s",
+		return usageError("--triggers and --outbox cannot change a folder that exists; to add the outbox, run: %s %s",
 			mapping.OutboxCommand(name), text.Shell(r.dir))
 	}
 

@@ -51,7 +51,6 @@ func (a *serverFlags) parse(getenv func(string) string, out io.Writer) (source a
 		step(out, "note", "%s", address.IgnoredNote("--redis", target.Ignored))
 	}
 
-	source.Mode = cmp.Or(source.Mode, address.Disabled) // as the Go driver's form means it
 	for _, path := range []*string{&source.CA, &source.Cert, &source.Key, &target.CA, &target.Cert, &target.Key} {
 		if absolute, err := filepath.Abs(*path); *path != "" && err == nil {
 			*path = absolute // a node may be started anywhere

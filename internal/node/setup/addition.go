@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/quiescehq/quiesce/internal/backend/address"
 	"github.com/quiescehq/quiesce/internal/node/config"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -37,3 +38,8 @@ func ReadFrom(in io.Reader, name string, bytesMax int) ([]byte, error) {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
 	return text, err
 }
+
+var lineEnd = regexp.MustCompile(`\r\n?|\n`)
+
+// Lines splits a text at the line ends of any operating system.
+func Lines(text string) []string { return lineEnd.Split(text, -1) }

@@ -5,7 +5,7 @@
 // contains a value, because that may be a password.
 //
 // Some input has a meaning in YAML that its author hardly intends, such as a second document or an octal number. That
-// is a fault too, unless [Reader.Warn] is set.
+// is a fault too.
 //
 // The work is bounded: reading ends at the first repeated key, after 20 faults, and when aliases repeat too much.
 //

@@ -7,7 +7,9 @@ import (
 	"regexp"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/quiescehq/quiesce/internal/util/textfile"
 )
 
 const (
@@ -40,8 +42,8 @@ func (p Place) below(key *yaml.Node, name string) Place {
 
 // Reader reads one kind of file.
 //
-// A pointer to a struct with the tag form:"switch" also takes true, for an empty struct, and false. Unknown keys in it
-// are only doubtful. A struct that has a field with the tag form:"alone" also takes the value of that field alone.
+// A pointer to a struct with the tag form:"switch" also takes true, for an empty struct, and false, but no empty value.
+// A struct that has a field with the tag form:"alone" also takes the value of that field alone.
 type Reader struct {
 	Tag string // of the struct fields that name the keys: yaml or json
 	// QuotedItem lets any text in quotes stand for a list with that one item, even if it has a comma or a space.
@@ -50,14 +52,12 @@ type Reader struct {
 	Extensions bool
 	// Text returns what is read in place of a single value. It may be nil.
 	Text func(at Place, written string) (string, error)
-	// Warn is told of doubtful input, which then keeps the meaning that YAML gives it. If it is nil, that is a fault.
-	Warn func(message string)
 }
 
 // Decode reads UTF-8 text into the struct to which into points. Fields that the text does not name stay unchanged. It
 // returns the line of each setting that the text names.
 func (r Reader) Decode(text []byte, into any) (lines map[string]int, err error) {
-	d := &decoding{Reader: r, source: splitLines(string(text)), lines: map[string]int{}}
+	d := &decoding{Reader: r, source: textfile.Lines(string(text)), lines: map[string]int{}}
 	if root := d.parse(text); root != nil {
 		d.value(root, Place{Line: root.Line}, reflect.ValueOf(into).Elem(), false)
 	}
@@ -70,7 +70,6 @@ type decoding struct {
 	source  []string
 	lines   map[string]int
 	faults  []error
-	doubts  int
 	visits  int
 	bytes   int
 	stopped bool
@@ -86,15 +85,6 @@ func (d *decoding) fault(at Place, format string, a ...any) {
 func (d *decoding) stop(at Place, format string, a ...any) {
 	d.fault(at, format, a...)
 	d.stopped = true
-}
-
-// doubt reports input that YAML reads, but hardly as it was meant.
-func (d *decoding) doubt(at Place, format string, a ...any) {
-	if d.Warn == nil {
-		d.fault(at, format, a...)
-	} else if d.doubts++; d.doubts <= faultsMax {
-		d.Warn(at.String() + ": " + fmt.Sprintf(format, a...))
-	}
 }
 
 // visit counts a value, and reports whether reading goes on.
@@ -125,11 +115,12 @@ func (d *decoding) value(n *yaml.Node, at Place, out reflect.Value, isSwitch boo
 	if at.Setting != "" {
 		d.lines[at.Setting] = at.Line
 	}
-	if (n.Kind == yaml.ScalarNode && d.swallowed(n, at)) || isNull(n) {
-		return
-	}
 
 	switch kind := out.Kind(); {
+	case n.Kind == yaml.ScalarNode && d.swallowed(n, at):
+	case isNull(n) && n.Value == "" && isSwitch:
+		d.fault(at, "is empty: write true or false, or indent its settings below it")
+	case isNull(n):
 	case isSwitch && kind == reflect.Pointer && n.Kind == yaml.ScalarNode:
 		var on bool
 		if d.scalar(n, at, reflect.ValueOf(&on).Elem()); on {
@@ -137,11 +128,11 @@ func (d *decoding) value(n *yaml.Node, at Place, out reflect.Value, isSwitch boo
 		}
 	case kind == reflect.Pointer:
 		out.Set(reflect.New(out.Type().Elem()))
-		d.value(n, at, out.Elem(), isSwitch)
+		d.value(n, at, out.Elem(), false)
 	case n.Kind == yaml.ScalarNode && aloneField(out.Type()) != nil:
 		d.scalar(n, at, out.FieldByIndex(aloneField(out.Type())))
 	case kind == reflect.Struct:
-		d.fields(n, at, out, isSwitch)
+		d.fields(n, at, out)
 	case kind == reflect.Map:
 		d.named(n, at, out)
 	case kind == reflect.Slice:
@@ -170,8 +161,7 @@ func aloneField(t reflect.Type) []int {
 
 var commentForValue = regexp.MustCompile(`^[^#]*:\s+#[^\s#]\S*\s*$`)
 
-// swallowed reports a value that YAML has taken for syntax, because it begins with a special character. It returns
-// whether that was a fault.
+// swallowed reports whether YAML has taken a value for syntax, because it begins with a special character. That is a fault.
 func (d *decoding) swallowed(n *yaml.Node, at Place) bool {
 	var first string
 	switch {
@@ -190,8 +180,8 @@ func (d *decoding) swallowed(n *yaml.Node, at Place) bool {
 	default:
 		return false
 	}
-	d.doubt(at, "a value that begins with %s needs quotes", first)
-	return d.Warn == nil
+	d.fault(at, "a value that begins with %s needs quotes", first)
+	return true
 }
 
 func (d *decoding) list(n *yaml.Node, at Place, out reflect.Value) {
@@ -220,7 +210,7 @@ func (d *decoding) list(n *yaml.Node, at Place, out reflect.Value) {
 		}
 		here := Place{item.Line, fmt.Sprintf("%s[%d]", at.Setting, i)}
 		if isNull(resolved(item)) {
-			d.doubt(here, "is empty: remove the item, or put it in quotes if it is a text")
+			d.fault(here, "is empty: remove the item, or put it in quotes if it is a text")
 			continue
 		}
 
@@ -244,18 +234,14 @@ func (d *decoding) named(n *yaml.Node, at Place, out reflect.Value) {
 	}
 }
 
-func (d *decoding) fields(n *yaml.Node, at Place, out reflect.Value, isSwitch bool) {
+func (d *decoding) fields(n *yaml.Node, at Place, out reflect.Value) {
 	names, fields := d.fieldsOf(out.Type())
 	if n.Kind != yaml.MappingNode {
 		d.fault(at, "must have settings, each with a colon and a space, such as {%s: …}", names[0])
 		return
 	}
 
-	spelled, report := func(key string) string { return strings.ReplaceAll(strings.ToLower(key), "-", "_") }, d.fault
-	if isSwitch {
-		spelled, report = func(key string) string { return key }, d.doubt
-	}
-
+	spelled := func(key string) string { return strings.ReplaceAll(strings.ToLower(key), "-", "_") }
 	for _, p := range d.pairs(n, at, spelled, 0) {
 		field, known := fields[p.name]
 		switch {
@@ -264,12 +250,12 @@ func (d *decoding) fields(n *yaml.Node, at Place, out reflect.Value, isSwitch bo
 		case d.Extensions && at.Setting == "" && strings.HasPrefix(p.key.Value, "x-"):
 		case known:
 			d.value(p.value, at.below(p.key, p.name), out.FieldByIndex(field.Index), field.Tag.Get("form") == "switch")
+		case strings.HasPrefix(p.key.Value, "//"): // within braces, a key may have several lines
+			d.fault(Place{Line: p.key.Line}, "remove this line: a comment begins with #, not with //")
 		case n.Style&yaml.FlowStyle != 0 && isNull(p.value) && p.value.Value == "": // the key may be a part of a password
-			report(Place{p.key.Line, at.Setting}, "a value with a comma needs quotes, and a colon needs a space after it")
-		case isSwitch:
-			report(at.below(p.key, visible(p.key.Value)), "unknown setting, which has no effect: %s is on, and takes %s", at.Name(), strings.Join(names, ", "))
+			d.fault(Place{p.key.Line, at.Setting}, "a value with a comma needs quotes, and a colon needs a space after it")
 		default:
-			report(at.below(p.key, visible(p.key.Value)), "unknown setting; %s", suggestion(p.name, names))
+			d.fault(at.below(p.key, visible(p.key.Value)), "unknown setting; %s", suggestion(p.name, names))
 		}
 	}
 }

@@ -67,7 +67,7 @@ func TestDecode_NamesLineSettingAndFormButNoValue(t *testing.T) {
 		"list: [{password: a,s3cret}]":                     "line 1: list[0]: a value with a comma needs quotes",
 		"on: y\nlist:\n- {password: ${env:s3cret}}":        "line 3: password: a value with { needs quotes",
 		"on: y\ncount: 1\ntext: [::1]:7400\nhosts: [a]":    "line 3: text: a value with [ needs quotes",
-		"list:\n- {addr: !=, password: s3cret}":            "line 2: addr: a value with ! needs quotes",
+		"list:\n- {addr: !=, password: s3cret}":            "line 2: list[0].addr: a value that begins with ! needs quotes",
 		"on: y\ntext: >=\nlog_level: *s3cret":              "line 2: text: a value with > needs quotes\nline 3: log_level: a value with * needs quotes",
 		"text: {s3cret}":                                   "line 1: text: must be one value; a text that begins with { or [ needs quotes",
 		"hosts: a, s3cret":                                 "line 1: hosts: must be a list, such as [a, b]",
@@ -77,23 +77,23 @@ func TestDecode_NamesLineSettingAndFormButNoValue(t *testing.T) {
 		"on: y\ntext: \"C:\\s3cret\"":                      "line 2: found unknown escape character: put a text with a backslash in single quotes",
 		"on: y\ntext: s3cret\xe9":                          "line 2: is not UTF-8",
 		"text:\u00a0a\non: y":                              "line 1: mapping values are not allowed in this context: write a plain space",
-		"{\n// note\n\"on\": true}":                        "line 2: did not find expected ',' or '}': remove this line",
+		"{\n// note\n\"on\": true}":                        "line 2: remove this line",
 		"servers: {a: &a {<<: *a}}":                        "<< must name other settings",
 	} {
-		_, err := Reader{Tag: "yaml", Warn: func(string) {}}.Decode([]byte(text), new(sample))
+		_, err := Reader{Tag: "yaml"}.Decode([]byte(text), new(sample))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%q: %v\nwant %s", text, err, want)
 		}
 	}
 }
 
-func TestDecode_DoubtfulInputIsAFaultOrAWarning(t *testing.T) {
+func TestDecode_DoubtfulInputIsAFault(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"text: a\n\n---\ncount: 1":          "line 3: a second document",
 		"text: a\n---\ncount: [":            "line 2: a second document",
 		"count: 010":                        "line 1: count: would count as 8",
-		"count: 1.5":                        "line 1: count: would count as 1",
+		"count: 1.5":                        "line 1: count: must be a whole number",
 		"count: 50.000":                     "line 1: count: would count as 50",
 		"text: !=":                          "line 1: text: a value that begins with ! needs quotes",
 		"text: >\ncount: 1":                 "line 1: text: a value that begins with > needs quotes",
@@ -101,15 +101,12 @@ func TestDecode_DoubtfulInputIsAFaultOrAWarning(t *testing.T) {
 		"text: &abc":                        "line 1: text: a value that begins with & needs quotes",
 		"text: “abc”":                       "line 1: text: has typographic quotes",
 		"hosts: [a, null]":                  "line 1: hosts[1]: is empty",
-		"list: [{tls: {enabled: false}}]":   "line 1: list[0].tls.enabled: unknown setting, which has no effect: tls is on, and takes ca",
+		"list: [{tls: {enabled: false}}]":   "line 1: list[0].tls.enabled: unknown setting; the settings here are ca",
+		"list:\n- tls:\n  addr: a":          "line 2: list[0].tls: is empty: write true or false",
 		"list: [{tls: {ca_file: /no.pem}}]": "line 1: list[0].tls.ca_file: unknown setting",
 	} {
 		if _, err := (Reader{Tag: "yaml"}).Decode([]byte(text), new(sample)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v\nwant %s", text, err, want)
-		}
-		var said string
-		if _, err := (Reader{Tag: "yaml", Warn: func(s string) { said += s }}).Decode([]byte(text), new(sample)); err != nil || !strings.Contains(said, want) {
-			t.Errorf("%q: %v, warned of %q\nwant %s", text, err, said, want)
 		}
 	}
 }

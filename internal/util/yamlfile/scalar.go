@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // The forms of values, as messages name them.
@@ -41,7 +41,7 @@ func (d *decoding) scalar(n *yaml.Node, at Place, out reflect.Value) {
 		return
 	}
 	if n.Style == 0 && typographic.MatchString(text) {
-		d.doubt(at, `has typographic quotes, which count as a part of the value: write "`)
+		d.fault(at, `has typographic quotes, which count as a part of the value: write "`)
 	}
 
 	if d.Text != nil {
@@ -73,7 +73,7 @@ func (d *decoding) scalar(n *yaml.Node, at Place, out reflect.Value) {
 var typographic = regexp.MustCompile(`^[“”„‘’].*[“”‘’]$`)
 
 // number reads a whole number in any of YAML's spellings. A spelling that loses a fraction, or is octal only by a
-// leading zero, is doubtful.
+// leading zero, is a fault.
 func (d *decoding) number(text string, at Place, out reflect.Value) error {
 	n := yaml.Node{Kind: yaml.ScalarNode, Value: text}
 	if isNull(&n) {
@@ -86,7 +86,7 @@ func (d *decoding) number(text string, at Place, out reflect.Value) error {
 	switch {
 	case err != nil || !out.CanInt():
 	case decimal != float64(out.Int()) || grouped.MatchString(text):
-		d.doubt(at, "would count as %d: write a whole number without a leading zero or a point", out.Int())
+		d.fault(at, "would count as %d: write a whole number without a leading zero or a point", out.Int())
 	}
 	return nil
 }

@@ -11,17 +11,13 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/quiescehq/quiesce/internal/util/textfile"
 )
 
-var (
-	lineEnd = regexp.MustCompile(`\r\n?|\n`)
-	// The library refuses the directive of version 1.2. The versions differ in how they guess types, and here fields
-	// decide that.
-	version12 = regexp.MustCompile(`\A((?:\s*#.*\n)*\s*%YAML\s+1\.)2\b`)
-)
-
-func splitLines(text string) []string { return lineEnd.Split(text, -1) }
+// The library refuses the directive of version 1.2. The versions differ in how they guess types, and here fields decide that.
+var version12 = regexp.MustCompile(`\A((?:\s*#.*\n)*\s*%YAML\s+1\.)2\b`)
 
 // parse returns the root of the first document, or nil if there is none or after a fault.
 func (d *decoding) parse(text []byte) *yaml.Node {
@@ -39,7 +35,7 @@ func (d *decoding) parse(text []byte) *yaml.Node {
 	if err := documents.Decode(&first); err == io.EOF {
 		return nil
 	} else if err != nil {
-		d.explain(splitLines(string(text)))
+		d.explain(textfile.Lines(string(text)))
 		return nil
 	}
 	d.refuseMore(documents, first.Content[0])
@@ -65,7 +61,7 @@ func (d *decoding) refuseMore(documents *yaml.Decoder, first *yaml.Node) {
 		if after := slices.IndexFunc(d.source[line:], func(s string) bool { s = strings.TrimSpace(s); return s != "" && s[0] != '#' }); after >= 0 {
 			line += after + 1
 		}
-		d.doubt(Place{Line: line}, "a second document begins here, and only the first is read: remove the line with ---, or correct the indentation")
+		d.fault(Place{Line: line}, "a second document begins here, but a file may have only one: remove the line with ---, or correct the indentation")
 		return
 	}
 }
