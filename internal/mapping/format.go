@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"bytes"
 	"encoding/hex"
 	"slices"
 	"strconv"
@@ -14,9 +15,20 @@ const (
 	FormatRFC3339 = "rfc3339" // the same, but a date is its midnight, and a zero date is in the year 1
 	FormatUnixMs  = "unix_ms" // milliseconds since 1970
 	FormatUUID    = "uuid"    // 16 bytes, or 32 hexadecimal digits, with dashes
+
+	FormatBoolOrNumber = "bool_or_number" // 0 is false, 1 is true, and any other number stays as it is
 )
 
-var formats = []string{FormatBool, FormatISO8601, FormatRFC3339, FormatUnixMs, FormatUUID}
+var formats = []string{FormatBool, FormatBoolOrNumber, FormatISO8601, FormatRFC3339, FormatUnixMs, FormatUUID}
+
+// MinLevel returns the level of the state machine that a node needs to follow a normalized specification, or 0 if any is enough.
+func MinLevel(normalized []byte) int {
+	const levelOfBoolOrNumber = 12
+	// Quotes within a text are escaped, so only the format of a column matches, in whichever table it is.
+	return choose(bytes.Contains(normalized, []byte(`"format":"`+FormatBoolOrNumber+`"`)), levelOfBoolOrNumber, 0)
+}
+
+func isBool(format string) bool { return format == FormatBool || format == FormatBoolOrNumber }
 
 func (c Column) isTime() bool {
 	return slices.Contains([]string{"date", "datetime", "timestamp"}, c.Base())
@@ -25,7 +37,7 @@ func (c Column) isTime() bool {
 // unformattable returns the types that a format needs, or "" if the column has one of them.
 func (c Column) unformattable(format string) string {
 	switch {
-	case format == FormatBool && c.Kind != KindInteger && c.Kind != KindBit:
+	case isBool(format) && c.Kind != KindInteger && c.Kind != KindBit:
 		return "an integer or BIT"
 	case (format == FormatISO8601 || format == FormatRFC3339 || format == FormatUnixMs) && !c.isTime():
 		return "DATE, DATETIME or TIMESTAMP"
@@ -40,7 +52,9 @@ func (c Column) Format(format string, value []byte, zone *time.Location) (text [
 	switch {
 	case c.unformattable(format) != "":
 		return nil, false
-	case format == FormatBool:
+	case format == FormatBoolOrNumber && string(value) != "0" && string(value) != "1":
+		return value, isNumber(value)
+	case isBool(format):
 		return strconv.AppendBool(nil, string(value) != "0"), true
 	case format == FormatUUID:
 		digits := string(value)

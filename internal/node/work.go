@@ -296,6 +296,7 @@ func (w *wiring) exposeToAPI() {
 		Tables:     w.tableChecks,
 		Saw:        w.scout.Saw,
 		Ways:       w.servers.ways(),
+		Zones:      w.servers.cfg.Zones(),
 		Targets:    slices.Sorted(maps.Keys(w.servers.cfg.Targets)),
 	}
 }

@@ -159,9 +159,10 @@ func TestApply_RedisIsWhatTheFileSaysThroughATeamsMonth(t *testing.T) {
 	m.want("! for id in $(quiesce reconciliation ls | grep -oE '^[0-9]+'); do quiesce reconciliation show $id -o json; done | grep hunter2", 0)
 	m.migrate("ADD nick VARCHAR(9) DEFAULT 'nick'")
 	m.migrate("ADD totp_secret VARCHAR(9) DEFAULT 'seed'", "totp_secret is left out")
-	m.commit(declared{"u:{id}", "hash", "password, fax, iban"}, "exclude names iban")
+	m.commit(declared{"u:{id}", "hash", "password, fax"})
 	m.migrate("DROP fax", "exclude names fax")
 	m.migrate("ADD iban VARCHAR(9) DEFAULT 'DE02'")
+	m.commit(declared{"u:{id}", "hash", "password, fax, iban"})
 	m.migrate("ADD level INT DEFAULT 3")
 
 	m.commit(declared{"user:{id}", "hash", "password, fax, iban"})

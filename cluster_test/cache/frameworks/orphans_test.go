@@ -263,10 +263,9 @@ func TestOrphans_StayProtectedWhenAColdCacheGetsATemplate(t *testing.T) {
 	must(t, w.redis.Client.Del(t.Context(), keysOf("product:%d", 1, rows)...).Err())
 	const both = "adopt: ['product:{id}', 'products:all']"
 	w.want(fmt.Sprintf(apply, both), 0, protected, "!compare:", "!any type")
-	w.want(fmt.Sprintf(apply, both+", on_wrong_type: ignore, keep: ['product:9??', 'prodcut:*']"), 0, protected, "!compare:",
-		"from dead to ignore", "are plain characters", "prodcut:* under keep fits no template")
-	w.want(fmt.Sprintf(apply, both+", keep: ['product:session:{token}']"), 0, "write product:session:*")
-	w.want("quiesce cache add products --keep product:7,product:8", 0, "write --keep product:7 --keep product:8")
+	w.want(fmt.Sprintf(apply, both+", on_wrong_type: ignore"), 0, protected, "!compare:", "from dead to ignore")
+	w.want(fmt.Sprintf(apply, both+", keep: ['product:session:{token}']"), 64, "write product:session:*")
+	w.want("quiesce cache add products --keep product:7,product:8 && quiesce mapping show products", 0, "- product:7\n", "- product:8\n")
 }
 
 // G10. The join table has adopted the keys of its users, which keep their own rows.

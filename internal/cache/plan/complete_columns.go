@@ -112,7 +112,6 @@ func (d *draft) completeValues() error {
 		}
 		d.noteSoftDeletion(t)
 	}
-	d.noteZone(tables)
 	return nil
 }
 
@@ -191,7 +190,7 @@ func (d *draft) addColumns(t valueTable) {
 func (d *draft) completeColumn(t valueTable, spec *mapping.ColumnSpec) {
 	c := t.column(spec.Name)
 	if d.typed {
-		chooseTypedFormat(c, spec)
+		t.chooseTypedFormat(c, spec)
 	}
 	if c.Kind == mapping.KindBinary && spec.Format == "" && d.spec.Encoding != mapping.Raw {
 		spec.Binary = cmp.Or(spec.Binary, mapping.BinaryHex)

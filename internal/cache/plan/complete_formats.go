@@ -6,16 +6,20 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/util/zone"
 )
 
 func isLocalTime(c mapping.Column) bool { return c.Base() == "datetime" || c.Base() == "date" }
 
 // chooseTypedFormat leaves a column alone whose form somebody has chosen.
-func chooseTypedFormat(c mapping.Column, spec *mapping.ColumnSpec) {
+func (t valueTable) chooseTypedFormat(c mapping.Column, spec *mapping.ColumnSpec) {
+	wasBool := slices.ContainsFunc(t.former, func(f mapping.ColumnSpec) bool { return f.Name == c.Name && f.Format == mapping.FormatBool })
 	switch {
 	case spec.Format != "", spec.String, spec.Binary != "":
 	case isLocalTime(c), c.Base() == "timestamp":
 		spec.Format = mapping.FormatRFC3339
+	case strings.HasPrefix(c.Type, "tinyint(1)") && !wasBool: // it can hold 256 numbers
+		spec.Format = mapping.FormatBoolOrNumber
 	case strings.HasPrefix(c.Type, "tinyint(1)"), c.Type == "bit(1)":
 		spec.Format = mapping.FormatBool
 	case c.Kind == mapping.KindBinary:
@@ -33,9 +37,36 @@ func (t valueTable) formatsTimestamp() bool {
 	})
 }
 
-func (d *draft) noteZone(tables []valueTable) {
+// usesZone reports whether a value that the cache writes depends on its zone.
+func (d *draft) usesZone() bool {
+	tables := d.valueTables()
 	scoresByTime := d.spec.Group != nil && isLocalTime(tables[0].column(d.spec.Group.Score))
-	usesZone := scoresByTime || slices.ContainsFunc(tables, valueTable.formatsLocalTime)
+	return d.spec.Mode != mapping.Invalidate && (scoresByTime || slices.ContainsFunc(tables, valueTable.formatsLocalTime))
+}
+
+// completeZone takes the zone from the address of the source, unless the cache names one, or writes its times as UTC already.
+func (d *draft) completeZone() error {
+	s := &d.spec
+	writesUTC := d.old != nil && d.old.Zone == "" && (&draft{spec: *d.old, table: d.table, embedded: d.embedded}).usesZone()
+	if s.Zone == "" && d.sourceZone != "" && d.usesZone() && !writesUTC && !d.isConfirmed {
+		if _, err := zone.Load(d.sourceZone); err != nil {
+			return invalid("the address of source %s has a time zone such as Local, which may mean any; name the zone of the "+
+				"DATETIME and DATE columns with --zone, or with zone in a file, such as Asia/Shanghai or UTC", s.Source)
+		}
+		s.Zone = d.sourceZone
+	}
+	if s.Zone == "UTC" { // the default
+		s.Zone = ""
+	}
+
+	if s.Mode != mapping.Invalidate {
+		d.noteZone()
+	}
+	return nil
+}
+
+func (d *draft) noteZone() {
+	tables, usesZone := d.valueTables(), d.usesZone()
 	hasTimestamp := slices.ContainsFunc(tables, valueTable.formatsTimestamp)
 	switch {
 	case usesZone && d.spec.Zone != "":

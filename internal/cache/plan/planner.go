@@ -29,6 +29,7 @@ type Planner struct {
 	}
 	Saw     func(mapping.Spec, []adopt.Template) // is told which keys a plan has found; may be nil
 	Ways    map[string][]string                  // of each source, the preferred one first
+	Zones   map[string]string                    // the time zone in the address of each source, if it has one
 	Targets []string
 }
 

@@ -235,11 +235,17 @@ func (h *history) wantNoChange(line string) {
 func TestExclude_OfAColumnThatDoesNotExistPublishesNothingThatWasMeant(t *testing.T) {
 	t.Parallel()
 	for script, want := range map[string]string{
-		"apply {exclude: [pwd]}":                                                         "id email salary height photo",
+		"apply {exclude: [pwd]}":                                                         "",
 		"apply {exclude: [slaary]}":                                                      "",
 		"apply {exclude: [SALARY]}":                                                      "",
-		"add wage_eur; apply {exclude: [wage]}; again":                                   "id email salary height photo",
-		"apply {exclude: [password, ibna]}; add iban; add nick; again":                   "id email salary height photo nick",
+		"add taxNumberEu; apply {exclude: [tax_number_eu]}":                              "",
+		"apply {exclude: [users.salary]}; again":                                         "id email height photo",
+		"apply {exclude: 'salary, users.photo'}; again":                                  "id email height",
+		"apply {exclude: [salary photo]}; again":                                         "id email height",
+		"apply {exclude: 'salary, phtoo'}":                                               "",
+		"apply {exclude: [users.salary]}; drop salary; again; add nick; again":           "id email height photo nick",
+		"apply {exclude: [salary photo]}; drop salary; again; add nick; again":           "id email height nick",
+		"add a_b; apply {exclude: [a_b]}; rename a_b aB; again":                          "id email salary height photo",
 		"apply {exclude: [password, salary]}; drop salary; again; add nick; again":       "id email height photo nick",
 		"apply {exclude: [password, salary]}; rename salary pay; again; add nick; again": "id email height photo",
 	} {
@@ -251,7 +257,9 @@ func TestExclude_OfAColumnThatDoesNotExistPublishesNothingThatWasMeant(t *testin
 				entry = step
 				h.send(entry)
 			case step == "again":
-				h.send(entry)
+				if !h.send(entry) {
+					t.Errorf("%s: the file that has declared the cache is refused", script)
+				}
 			default:
 				h.migrate(step)
 			}

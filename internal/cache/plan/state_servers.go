@@ -57,7 +57,12 @@ func (d *stating) locate(ctx context.Context) (err error) {
 		d.joins = append(d.joins, by)
 	}
 
-	return d.locateParents(ctx)
+	if err := d.locateParents(ctx); err != nil {
+		return err
+	}
+	d.exclude = d.spellOut(d.exclude)
+	d.sourceZone = d.Zones[s.Source]
+	return nil
 }
 
 // takeKeep adds the patterns of the request. A file that does not mention them leaves them as they are, because they protect data.

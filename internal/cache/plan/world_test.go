@@ -25,6 +25,7 @@ type world struct {
 	state        *fsm.State
 	users, posts api.Table
 	rewrites     []catalog.Rewrite
+	zone         string // in the address of the source
 }
 
 func column(name, kind string) api.TableColumn {
@@ -122,7 +123,7 @@ func (w *world) log(command fsm.Command) {
 }
 
 func (w *world) planner() *Planner {
-	return &Planner{Log: w, Catalog: w, Tables: tableChecks{w}, Targets: []string{"cache"},
+	return &Planner{Log: w, Catalog: w, Tables: tableChecks{w}, Targets: []string{"cache"}, Zones: map[string]string{"main": w.zone},
 		Ways: map[string][]string{"main": {mapping.WayBinlog}, "second": {mapping.WayBinlog}}}
 }
 
@@ -201,8 +202,10 @@ func (w *world) request(line string) api.CacheRequest {
 	flags := map[string]any{"adopt": command == "adopt"}
 	for pair := range slices.Chunk(strings.Fields(rest), 2) {
 		switch name := strings.TrimPrefix(pair[0], "--"); name {
-		case "columns", "exclude", "embed", "renamed", "keys":
+		case "columns", "exclude", "embed", "renamed", "keys", "prefixes":
 			flags[name] = strings.Split(strings.Trim(pair[1], "'"), ",")
+		case "keep":
+			flags[name] = []string{pair[1]}
 		case "ttl_ms", "typed":
 			flags[name] = json.RawMessage(pair[1])
 		default:

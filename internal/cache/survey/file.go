@@ -76,7 +76,7 @@ func (c *check) planEntry(ctx context.Context, entry appfile.Cache, source, targ
 	}
 
 	declared := &adopt.Declared{Cache: adopt.Cache{Name: entry.Name, Rule: rule}, Reader: reader,
-		Excluded: slices.Concat(entry.Request.Exclude, rule.Spec().IgnoreChanges), InvalidatesExisting: entry.Request.InvalidateExisting}
+		Excluded: slices.Concat(planned.Excluded, rule.Spec().IgnoreChanges), InvalidatesExisting: entry.Request.InvalidateExisting}
 	for _, other := range c.caches {
 		finder.Others = append(finder.Others, other.Cache)
 		other.finder.Others = append(other.finder.Others, declared.Cache)
