@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -242,7 +244,7 @@ func (s *Server) pauseOutbox() operation[api.PauseOutbox, nothing] {
 		command: func(_ context.Context, c call[api.PauseOutbox]) (fsm.Command, error) {
 			scope, name, p := oneScope(c.body.OutboxScope)
 			if p == nil {
-				p = checkReason(c.body.Reason)
+				p = cmp.Or(checkReason(c.body.Reason), s.checkServer("source", c.body.Source, nodeSources), s.checkServer("target", c.body.Target, nodeTargets))
 			}
 			if p != nil {
 				return nil, p
@@ -250,6 +252,21 @@ func (s *Server) pauseOutbox() operation[api.PauseOutbox, nothing] {
 			return fsm.PauseOutbox{Scope: scope, Name: name, Reason: c.body.Reason, WallMs: wallMs()}, nil
 		},
 	}
+}
+
+// checkServer refuses the name of a source or a target if the nodes have only other ones, because its pause would stop nothing.
+func (s *Server) checkServer(kind, name string, serversOf func(fsm.Node) []fsm.NodeServer) *refusal {
+	var known []string
+	s.view(func(v view) {
+		v.Nodes(func(n fsm.Node) bool {
+			known = append(known, serverNames(serversOf(n))...)
+			return true
+		})
+	})
+	if name == "" || len(known) == 0 || slices.Contains(known, name) {
+		return nil
+	}
+	return invalid("body."+kind, fmt.Sprintf("must be a %s of the nodes, and %s is none; quiesce %[1]s ls lists them", kind, name))
 }
 
 func (s *Server) resumeOutbox() operation[api.OutboxScope, nothing] {

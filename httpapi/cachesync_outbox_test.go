@@ -116,3 +116,31 @@ func TestOutbox_EventUnderWayIsShownAsSent(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestPause_OfAServerThatNoNodeHasIsRefused(t *testing.T) {
+	t.Parallel()
+	e := newEdge(t)
+	e.rep.Do(fsm.PutNode{Node: fsm.Node{ID: "n1", Sources: []fsm.NodeServer{{Name: "main", Identity: "aa"}}, Targets: []fsm.NodeServer{{Name: "cache", Identity: "bb"}}}})
+	for body, want := range map[string]int{
+		`{"target":"cache"}`: 204, `{"target":"cach"}`: 422, `{"target":"main"}`: 422, `{"source":"main"}`: 204, `{"source":"mian"}`: 422,
+	} {
+		if r := e.do(post, "/v1/outbox/pause", body); r.status != want {
+			t.Errorf("%s: got %d %s, want %d", body, r.status, r.body, want)
+		}
+	}
+	if pauses := into[api.OutboxStats](t, e.do(get, "/v1/outbox/stats", "")).Pauses; len(pauses) != 2 {
+		t.Errorf("got the pauses %+v, want only those of cache and main", pauses)
+	}
+}
+
+func TestRemoval_WithOptionsInItsBodyRemovesNothing(t *testing.T) {
+	t.Parallel()
+	e := newEdge(t)
+	e.do(put, "/v1/mappings/m", `{"table":"t"}`)
+	if r := e.do("DELETE", "/v1/caches/m", `{"keys":true}`); r.status != 422 {
+		t.Errorf("got %d %s, want 422", r.status, r.body)
+	}
+	if r := e.do(get, "/v1/mappings/m", ""); r.status != 200 {
+		t.Errorf("got %d %s, want the mapping to be there", r.status, r.body)
+	}
+}

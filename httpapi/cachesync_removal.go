@@ -35,6 +35,9 @@ func (s *Server) removeCache(ctx context.Context, query *removalQuery) (*answer[
 	if p != nil {
 		return nil, p
 	}
+	if body := strings.TrimSpace(string(rawBody(x.gin))); body != "" && body != "{}" && body != "null" {
+		return nil, invalid("body", "must be empty, because the options are query parameters, as in ?keys=true")
+	}
 	if key != nil { // a request with another query is another request
 		key.Fingerprint ^= fingerprint(nil, fmt.Sprint(*query))
 	}
@@ -64,14 +67,6 @@ func (s *Server) removeCache(ctx context.Context, query *removalQuery) (*answer[
 	}
 	if err != nil {
 		return nil, err
-	}
-
-	// Earlier releases have accepted any body and ignored it. Refusing it would break their callers, and obeying it would delete keys.
-	if body := strings.TrimSpace(string(rawBody(x.gin))); body != "" && body != "{}" {
-		out.Body.Warning = "the body was ignored, because the options are query parameters, as in ?keys=true"
-		if !query.Keys {
-			out.Body.Warning += "; the keys stay in Redis, and quiesce cleanup new can delete them"
-		}
 	}
 
 	out.Index = result.Index

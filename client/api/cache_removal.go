@@ -8,5 +8,5 @@ type CacheRemoval struct {
 	Cleanup        uint64   `json:"cleanup,omitempty" doc:"Id of the cleanup that deletes its keys. Cancel it to keep the cache"`
 	FormerCleanups []uint64 `json:"former_cleanups,omitempty" doc:"Ids of the cleanups that delete its former keys"`
 
-	Warning string `json:"warning,omitempty" doc:"Set if the request had a body, which is ignored"`
+	Warning string `json:"warning,omitempty" doc:"Never set, because a request with a body is refused"`
 }

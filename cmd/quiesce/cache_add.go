@@ -97,7 +97,7 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 	flags.StringVar(&asked.mode, "mode", "",
 		"write_through (default), write_through_if_present to update only keys that exist, or invalidate to remove them")
 	flags.BoolVar(&asked.typed, "typed", false, "write values that a typed model decodes: times in RFC 3339, TINYINT(1) as true or false, and bytes in base64")
-	flags.StringVar(&asked.zone, "zone", "", "time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00 (default UTC)")
+	flags.StringVar(&asked.zone, "zone", "", "time zone of the DATETIME and DATE columns, such as Asia/Shanghai or +08:00 (default that in the source's address, or UTC)")
 	flags.DurationVar(&asked.ttl, "ttl", 0, "time after which keys expire (default never)")
 	flags.StringVar(&asked.source, "source", "", sourcesUsage)
 	flags.StringVar(&asked.target, "target", "", "Redis server, see quiesce target ls (default the only one)")
@@ -296,15 +296,13 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 		r.OwnsPrefix = &asked.ownsPrefix
 	}
 
-	if asked.file != "" && asked.mode != "" {
-		return r, usage("--mode cannot be used with -f: write mode into the file")
-	}
-	if asked.file != "" && len(asked.parents) > 0 {
-		return r, usage("--parent cannot be used with -f: write parents into the file")
-	}
-
 	if asked.file != "" {
-		a.warnOfIgnoredFlags()
+		for _, flag := range []string{"table", "key", "columns", "embed", "encoding", "ttl", "mode", "parent"} {
+			if asked.given(flag) {
+				return r, usage("--%s cannot be used with -f: write that into the file", flag)
+			}
+		}
+
 		spec, lines, err := readSpecLines(asked.file)
 		if err != nil {
 			return r, err
@@ -344,19 +342,6 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 			a.name, a.old.TableName(), argument(given))
 	}
 	return r, nil
-}
-
-// warnOfIgnoredFlags names the flags whose place a mapping file takes. They are no error, because scripts may pass them.
-func (a *addition) warnOfIgnoredFlags() {
-	var ignored []string
-	for _, flag := range []string{"table", "key", "columns", "embed", "encoding", "ttl"} {
-		if a.asked.given(flag) {
-			ignored = append(ignored, "--"+flag)
-		}
-	}
-	if len(ignored) > 0 {
-		a.say("warning: -f ignores " + strings.Join(ignored, ", ") + ": write that into the file")
-	}
 }
 
 func obstacleError(obstacles []api.CacheObstacle) error {

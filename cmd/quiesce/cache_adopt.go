@@ -215,7 +215,7 @@ const (
 	yesUsage             = "ask nothing: accept a new prefix or format, and leave --owns-prefix as it is"
 	literalPrefixesUsage = "treat braces and other placeholders in a prefix as plain text"
 	ignoreChangesUsage   = "columns whose changes remove no key, such as a counter, separated by commas"
-	keepUsage            = "keys without a row that are not cached rows, such as 'user:next_id' or 'user:lock:*'; can be repeated, and '' drops the earlier ones"
+	keepUsage            = "keys without a row that are not cached rows, such as 'user:next_id' or 'user:lock:*', separated by commas; can be repeated, and '' drops the earlier ones"
 	acceptSpellingsUsage = "accept that a key stays stale if it spells its row in another case than MySQL does"
 	readerZoneUsage      = "time zone in which your application reads DATETIME columns, such as Asia/Shanghai"
 )

@@ -5,16 +5,11 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
-
-// serverListTimeout limits the wait for a list of servers, because operators often pause one that hangs.
-const serverListTimeout = 5 * time.Second
 
 // scopeFlags adds the flags that select what a pause applies to. The cluster requires exactly one of them.
 func scopeFlags(cmd *cobra.Command, s *api.OutboxScope) {
@@ -35,9 +30,6 @@ func (c *cli) outboxPause() *cobra.Command {
 			if err := c.post(cmd.Context(), "/v1/outbox/pause", ask, nil); err != nil {
 				return err
 			}
-
-			c.warnOfUnknownServer(cmd.Context(), "source", ask.Source)
-			c.warnOfUnknownServer(cmd.Context(), "target", ask.Target)
 			return c.done("%s is paused", scopeName(ask.OutboxScope))
 		},
 	}
@@ -58,21 +50,6 @@ func (c *cli) outboxResume() *cobra.Command {
 	}
 	scopeFlags(cmd, &ask)
 	return cmd
-}
-
-// warnOfUnknownServer only warns, because a server may be paused before it is added to the configuration, and an access token
-// may not see all servers.
-func (c *cli) warnOfUnknownServer(ctx context.Context, kind, name string) {
-	if name == "" {
-		return
-	}
-
-	c.timeout = min(c.timeout, serverListTimeout)
-	known := c.namesIn(ctx, collections[kind], "")
-	if len(known) > 0 && !slices.Contains(known, name) {
-		c.say(fmt.Sprintf("warning: %[2]s is not among the %[1]ss that you may see (%[3]s). If it is misspelt, this pause stops nothing; "+
-			"undo it with: quiesce outbox resume --%[1]s %[2]s", kind, name, strings.Join(known, ", ")))
-	}
 }
 
 // resume ends a pause, and names those that remain, because each has to be resumed by itself. It succeeds without such a pause, so

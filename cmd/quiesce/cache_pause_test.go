@@ -4,28 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
-
-func TestPause_WarnsOfAnUnknownServer(t *testing.T) {
-	pool.Parallel(t)
-	s := newServer(t, map[string]any{
-		"POST /v1/outbox/pause": struct{}{},
-		"GET /v1/sources":       api.Sources{Sources: []api.Server{{Name: "main"}}},
-		"GET /v1/targets":       api.Targets{Targets: []api.Server{{Name: "cache"}}},
-	})
-
-	for flag, wantsWarning := range map[string]bool{
-		"--source=main": false, "--source=mian": true, "--target=cache": false, "--target=main": true, "--all": false,
-	} {
-		out, code := s.quiesce("outbox", "pause", flag)
-		if code != 0 || strings.Contains(out, "stops nothing") != wantsWarning {
-			t.Errorf("%s exits with %d and prints %q, want 0 and a warning: %t", flag, code, out, wantsWarning)
-		}
-	}
-}
 
 func TestResume_NamesThePausesThatRemain(t *testing.T) {
 	pool.Parallel(t)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -110,13 +111,14 @@ func TestBackup_IsReadFromPipesAndGzip(t *testing.T) {
 	}
 }
 
-func TestRights_ThatHardlyCoverWhatWasMeantGetAWarning(t *testing.T) {
+func TestRights_ThatHardlyCoverWhatWasMeantAreRefused(t *testing.T) {
 	pool.Parallel(t)
 	for right, want := range map[string]string{"use:a,use:b": "separate rights by spaces", "use:shop/": `does not cover "shop/x"`, "use:shop/*": ""} {
-		var said bytes.Buffer
-		(&cli{err: &said, format: formatTable}).warnOfRights([]string{right})
-		if !strings.Contains(said.String(), want) || want == "" && said.Len() > 0 {
-			t.Errorf("%s: %q, want %q", right, &said, want)
+		if err := checkRights([]string{right}, true); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", right, err, want)
+		}
+		if err := checkRights([]string{right}, false); err != nil {
+			t.Errorf("%s cannot be taken from a token that has it: %v", right, err)
 		}
 	}
 }

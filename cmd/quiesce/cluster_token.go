@@ -121,10 +121,9 @@ func (c *cli) tokenNew() *cobra.Command {
 			if len(rights) == 0 {
 				rights = []string{access.Right{Level: access.Use, Name: access.All}.String()}
 			}
-			if _, err := access.ParseAll(rights); err != nil {
-				return usage("%w", err)
+			if err := checkRights(rights, true); err != nil {
+				return err
 			}
-			c.warnOfRights(rights)
 			t, hash, err := c.drawSecret(pinless)
 			if err != nil {
 				return err
@@ -189,11 +188,8 @@ func (c *cli) tokenRights(verb, short string, change func(have, asked []string) 
 		Short: short,
 		Args:  takes(cobra.MinimumNArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := access.ParseAll(args[1:]); err != nil {
-				return usage("%w", err)
-			}
-			if verb == "allow" {
-				c.warnOfRights(args[1:])
+			if err := checkRights(args[1:], verb == "allow"); err != nil {
+				return err
 			}
 			var t api.Token
 			if err := c.call(cmd.Context(), http.MethodGet, tokenPath(args[0]), nil, &t); err != nil {
@@ -212,17 +208,20 @@ func (c *cli) tokenRights(verb, short string, change func(have, asked []string) 
 	}
 }
 
-// warnOfRights warns of rights that are valid, but hardly cover what was meant.
-func (c *cli) warnOfRights(rights []string) {
+// checkRights refuses invalid rights. It also refuses new rights that are valid, but hardly cover what was meant.
+func checkRights(rights []string, areNew bool) error {
+	if _, err := access.ParseAll(rights); err != nil {
+		return usage("%w", err)
+	}
 	for _, right := range rights {
-		_, name, _ := strings.Cut(right, ":")
-		switch {
-		case strings.Contains(name, ","):
-			c.say(fmt.Sprintf("warning: %q is one right, for the name %q: separate rights by spaces", right, name))
-		case strings.HasSuffix(name, "/"):
-			c.say(fmt.Sprintf("warning: %q does not cover %q: leave out the last slash", right, name+"x"))
+		switch _, name, _ := strings.Cut(right, ":"); {
+		case areNew && strings.Contains(name, ","):
+			return usage("%q is one right, for the name %q: separate rights by spaces", right, name)
+		case areNew && strings.HasSuffix(name, "/"):
+			return usage("%q does not cover %q: leave out the last slash", right, name+"x")
 		}
 	}
+	return nil
 }
 
 func allow(have, asked []string) ([]string, error) {

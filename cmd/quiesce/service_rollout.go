@@ -307,7 +307,7 @@ func (d *rolloutDraft) parse() error {
 		d.ask.PauseAfter, d.watch = true, true
 	}
 	if d.canary == "" && (d.observe > 0 || d.pauseByPerson) {
-		d.cli.say("--observe and --pause-after-canary have no effect without --canary")
+		return usage("--observe and --pause-after-canary need --canary")
 	}
 	d.ask.Start = d.ask.Start || d.watch
 	if d.ask.DryRun {

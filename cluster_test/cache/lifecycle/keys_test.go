@@ -152,7 +152,8 @@ func TestCacheAdd_TakesFilesAsPeopleHaveThem(t *testing.T) {
 	s.quiesce("cache add bycode -f "+file("table: orders\nkey: c:{code}"), 0, `c:ab = {"id":1,"code":"Ab","hash":"61","n":1}`)
 	s.quiesce("cache add @ -f "+file("columns: [id, hash]\nwhere: {column: n, op: '=', value: 1}"), 0, `orders:1 = {"id":1,"hash":"61"}`)
 	s.quiesce("cache add @ -f "+file("ttl_ms: 7d"), 0, `orders:1 = {"id":1,"hash":"61"}`)
-	s.quiesce("cache add @ --dry-run --columns id --ttl 1h -f "+file("ttl_ms: 7d"), 0, "-f ignores --columns, --ttl: write that into the file")
+	s.quiesce("cache add @ --dry-run --columns id --ttl 1h -f "+file("ttl_ms: 7d"), 64, "--columns cannot be used with -f: write that into the file")
+	s.quiesce("cache add @ --dry-run -f "+file("ttl_ms: 7d"), 0)
 	s.quiesce("cache add @ --ttl 1w --key 'o:${id}' --dry-run", 0, "instead of ${id}")
 	for _, format := range []string{"table", "yaml", "json"} {
 		shown := file(s.quiesce("mapping show @ -o "+format, 0))

@@ -224,12 +224,6 @@ func TestRetention_NeedsNoApprovalAndAcceptsALateOne(t *testing.T) {
 	all := w.reconciliations()
 	w.quiesce(fmt.Sprint("reconciliation approve ", all[len(all)-1].ID))
 	w.quiesce("reconciliation approve --all")
-
-	var removal api.CacheRemoval
-	w.cluster.Must(harness.Request{Method: http.MethodDelete, Path: "/v1/caches/items", Body: map[string]bool{"keys": true}}, &removal)
-	if !strings.Contains(removal.Warning, "?keys=true") {
-		t.Errorf("got the warning %q, want one about the ignored body", removal.Warning)
-	}
 }
 
 func TestAdoptedValues_AreComparedInNewColumnsAndToTheCent(t *testing.T) {
