@@ -93,8 +93,8 @@ func TestMistakes_InTheConfigurationAreNamedByEveryCommand(t *testing.T) {
 		{add("port", "cache"), 69, "n1.yaml tries the settings of node n1"},
 		{"quiesce why orders", 1, "for a cache, run quiesce why cache/orders"},
 		{`quiesce-node check "$CONFIG"`, 1, "in sources.password.dsn; correct them there, or in the password file that it names. " +
-			"If they are correct, check that the account may log in from this host, and that no anonymous account takes precedence. " +
-			"In the file passwords, quotes and a trailing comment are part of the password (user app at " + u.addr},
+			"If they are correct, check that the account may log in from this host, and that no anonymous account takes precedence " +
+			"(user app at " + u.addr},
 		{"QUIESCE_TOKEN= quiesce cache status", 67, "the cluster asks for an access token"},
 	})
 	plan := func(source, target, table string) string {

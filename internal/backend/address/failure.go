@@ -9,9 +9,6 @@ import (
 	"syscall"
 )
 
-// PasswordsFileHint follows the refusal of a password, because a shell or YAML would have removed these characters.
-const PasswordsFileHint = "In the file passwords, quotes and a trailing comment are part of the password"
-
 // Failure is why a connection could not be made. It is the cause of whatever was to be done over the connection.
 type Failure struct {
 	Text    string // a sentence with the setting and the next step; it names neither address nor account, so anybody may read it

@@ -21,8 +21,7 @@ const ErrorPasswordPolicy = 1819
 // loginRefusals has the texts for the server's refusals of a connection. %s is the setting with the address.
 var loginRefusals = map[uint16]string{
 	ErrorWrongPassword: "MySQL refuses the user name or the password in %s; correct them there, or in the password file that it names. " +
-		"If they are correct, check that the account may log in from this host, and that no anonymous account takes precedence. " +
-		address.PasswordsFileHint,
+		"If they are correct, check that the account may log in from this host, and that no anonymous account takes precedence",
 
 	1044: "the account in %s may not use its database, or MySQL has no such database; check the name, or grant the account SELECT on it",
 	1049: "MySQL has no database of the name in %s; check its spelling",

@@ -17,7 +17,7 @@ import (
 // replies have no code of their own. %s is the setting with the address.
 var loginRefusals = []struct{ reply, text string }{
 	{"NOAUTH", "Redis needs a password; add it to %s, as in redis://:PASSWORD@host:6379"},
-	{"WRONGPASS", "Redis refuses the user name or the password in %s; correct them. " + address.PasswordsFileHint},
+	{"WRONGPASS", "Redis refuses the user name or the password in %s; correct them"},
 	{"ERR AUTH <password> called without", "Redis has no password, and %s gives one; leave it out"},
 	{"ERR DB index is out of range", "Redis has no database of the number in %s; it usually has 0 to 15"},
 	{"ERR SELECT is not allowed in cluster mode", "a Redis Cluster has only database 0; leave the number out of %s"},

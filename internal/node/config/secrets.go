@@ -114,6 +114,9 @@ func (p *parsing) referred(kind, name string) (string, error) {
 // PasswordsFile is beside the configuration file, and has lines of the form NAME=PASSWORD.
 const PasswordsFile = "passwords"
 
+// shellSyntax matches a password with quotes or a comment, which a shell would remove.
+var shellSyntax = regexp.MustCompile(`^".*"$|^'.*'$|\s#`)
+
 // readPassword returns the password with a name. Several lines may have that name only if they agree.
 func (p *parsing) readPassword(path, name string) (string, error) {
 	content, err := textfile.Read(path, configBytesMax)
@@ -126,6 +129,9 @@ func (p *parsing) readPassword(path, name string) (string, error) {
 		password, found := strings.CutPrefix(line, name+"=")
 		switch {
 		case !found || password == "" || password == first:
+		case shellSyntax.MatchString(password):
+			return "", fmt.Errorf("%s has quotes around the password in line %d, or a comment after it: remove them. "+
+				"If they belong to the password, put it into a file of its own, and write ${file:PATH}", path, i+1)
 		case first == "":
 			first, firstLine = password, i+1
 		default:

@@ -34,11 +34,13 @@ func TestSecrets_ComeFromFilesAndTheEnvironment(t *testing.T) {
 	}
 }
 
-func TestSecrets_NameWithTwoPasswordsIsRefused(t *testing.T) {
+func TestSecrets_AmbiguousLineOfThePasswordsFileIsRefused(t *testing.T) {
 	t.Parallel()
 	for passwords, want := range map[string]string{
 		"db=old\nother=x\ndb=new\n": "has db in lines 1 and 3;",
 		"\r\ndb=old\r\ndb=new":      "has db in lines 2 and 3;",
+		"db=\"new\"\n":              "quotes around the password in line 1",
+		"\ndb=new # since May\n":    "in line 2, or a comment after it",
 		"db=old \n":                 "db has several lines, or spaces at an end",
 
 		// In these files, no line that the configuration needs is without effect.
@@ -58,6 +60,19 @@ func TestSecrets_NameWithTwoPasswordsIsRefused(t *testing.T) {
 		}
 		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "new") {
 			t.Errorf("%q: got %v, want %q without a password", passwords, err, want)
+		}
+	}
+}
+
+func TestSecrets_PasswordMayHaveQuotesAndAHashWithinIt(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), PasswordsFile)
+	for _, want := range []string{`a#b`, `#a`, `"a`, `a"b"`, `'a"`, `a b=c`} {
+		if err := os.WriteFile(path, []byte("db="+want+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := new(parsing).readPassword(path, "db"); err != nil || got != want {
+			t.Errorf("got %q, %v; want %q", got, err, want)
 		}
 	}
 }
