@@ -27,7 +27,6 @@ func TestConfig_OutboxAccountAndItsLongestTransaction(t *testing.T) {
 		outbox string
 		want   time.Duration
 	}{
-		{`{}`, 24 * time.Hour},
 		{`{dsn: "o:p@tcp(127.0.0.1:3306)/shop"}`, 24 * time.Hour},
 		{`{dsn: "o:p@tcp(127.0.0.1:3306)/shop", transaction_max: 2h}`, 2 * time.Hour},
 		{`{dsn: "o:p@tcp(127.0.0.1:3306)/shop", transaction_max: 1s}`, 0},
@@ -48,8 +47,8 @@ func TestConfig_OutboxAccountAndItsLongestTransaction(t *testing.T) {
 
 func TestPlaces_RelayOnlyWhereThereIsAnAccount(t *testing.T) {
 	t.Parallel()
-	for outbox, want := range map[string]int{`{}`: 0, `{dsn: "o:p@tcp(127.0.0.1:1)/shop"}`: 1} {
-		cfg, err := config.Load([]string{"-config", configtest.File(t, withOutbox(outbox))}, configtest.Env(), new(bytes.Buffer))
+	for outbox, want := range map[string]int{configtest.Good: 0, withOutbox(`{dsn: "o:p@tcp(127.0.0.1:1)/shop"}`): 1} {
+		cfg, err := config.Load([]string{"-config", configtest.File(t, outbox)}, configtest.Env(), new(bytes.Buffer))
 		if err != nil {
 			t.Fatal(err)
 		}
