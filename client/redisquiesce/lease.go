@@ -43,14 +43,7 @@ func (j *job) run(ctx context.Context) {
 	}
 
 	for poll := 0; len(j.at(stepLease)) > 0 && leasing.Err() == nil; poll++ {
-		// Only a lookup can judge a typed value, and its tokens may have changed since the caller's lookup.
-		first := j.tasks[0]
-		hasOldTokens := first.ofGetMany && len(first.tokens) > 0 && time.Since(first.calledAt) > batchTime
-		if first.isTyped() && (poll > 0 || hasOldTokens) {
-			j.lookAgain(leasing)
-		}
-
-		mayHaveArrived := j.lease(leasing, poll == 0)
+		mayHaveArrived := j.poll(leasing, poll == 0)
 		if !j.loadAndStore(ctx) {
 			return
 		}
@@ -70,6 +63,17 @@ func (j *job) run(ctx context.Context) {
 		j.spendPatience(time.Since(j.began))
 	}
 	j.loadDirectly(ctx)
+}
+
+// poll looks for the missing values, and asks for their leases. It returns the result of lease.
+func (j *job) poll(ctx context.Context, isFirst bool) (mayHaveArrived bool) {
+	// Only a lookup can judge a typed value, and its tokens may have changed since the caller's lookup.
+	first := j.tasks[0]
+	hasOldTokens := first.ofGetMany && len(first.tokens) > 0 && time.Since(first.calledAt) > batchTime
+	if first.isTyped() && (!isFirst || hasOldTokens) {
+		j.lookAgain(ctx)
+	}
+	return j.lease(ctx, isFirst)
 }
 
 func requestsOf(tasks []*task) []request {
@@ -328,14 +332,18 @@ func (j *job) loadDirectly(ctx context.Context) {
 	}
 
 	if !c.hasSlot(ctx) && !c.bypasses(ctx) {
-		select {
-		case c.direct <- struct{}{}:
+		hasSlot := j.awaitSlot(ctx)
+		if hasSlot {
 			// The slots protect MySQL from more connections, and a transaction has its connection already. An abandoned load
 			// may never end.
 			free := sync.OnceFunc(func() { <-c.direct })
 			defer free()
 			defer context.AfterFunc(j.exclusive, free)()
-		case <-ctx.Done():
+		}
+
+		tasks = j.at(stepLease, stepLoadDirectly)
+		if len(tasks) == 0 || (!hasSlot && ctx.Err() == nil) {
+			return
 		}
 		if j.outage = context.Cause(ctx); j.outage != nil {
 			tasks[0].finish(result{outage: true, err: j.outage, ofBatch: j.inline, readAt: time.Now()})
@@ -349,4 +357,29 @@ func (j *job) loadDirectly(ctx context.Context) {
 		j.unshare(tasks)
 	}
 	j.load(c.withPrimary(ctx, nil), tasks, &c.counts.direct)
+}
+
+// awaitSlot takes a slot of the direct loads, and reports whether it has. Meanwhile it goes on polling, because the other instance's value
+// may come first. It returns false when no task needs a slot any more, after the error of a load, and when the context ends.
+func (j *job) awaitSlot(ctx context.Context) bool {
+	for len(j.at(stepLease, stepLoadDirectly)) > 0 {
+		var nextPoll <-chan time.Time
+		if len(j.at(stepLease)) > 0 {
+			nextPoll = time.After(pollMax)
+		}
+
+		select {
+		case j.cache.direct <- struct{}{}:
+			return true
+		case <-ctx.Done():
+			return false
+		case <-nextPoll:
+		}
+
+		j.poll(ctx, false)
+		if !j.loadAndStore(ctx) {
+			return false
+		}
+	}
+	return false
 }

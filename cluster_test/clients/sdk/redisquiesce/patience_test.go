@@ -142,3 +142,19 @@ func TestPatience_IsSharedByAllReadsOfALoader(t *testing.T) {
 		t.Errorf("got %v and the error %v after %v, want 24 within %v", value, err, took, limit)
 	}
 }
+
+func TestPatience_ReaderThatWaitsForASlotTakesTheOtherInstancesValue(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	cache := s.process(redisquiesce.DirectLoads(1), redisquiesce.WaitFor(10*time.Millisecond), redisquiesce.LoadFor(time.Hour))
+	busy := s
+	busy.prefix += "busy:"
+	busy.holdLease(getUnbounded)
+	own := newOwnLoad()
+	s.beginGet(newCounters(t, cache, busy.prefix+"{id}", own.load, redisquiesce.MaxStale(0)))
+	s.wait("the load that takes the only slot", own.began)
+
+	time.AfterFunc(shortBound, s.holdLease(getUnbounded))
+	numbers := newCounters(t, cache, s.prefix+"{id}", func(context.Context, int) (int64, error) { return 8, nil }, redisquiesce.MaxStale(0))
+	s.wantResult(s.beginGet(numbers), "7", "the reader without a slot")
+}
