@@ -33,9 +33,10 @@ func refuseSecrets(value reflect.Type, isInKey func(index []int) bool) error {
 
 // secretSearch walks the fields that the codec stores.
 type secretSearch struct {
-	isInKey func(index []int) bool
-	seen    map[reflect.Type]bool
-	found   []string
+	isInKey   func(index []int) bool
+	seen      map[reflect.Type]bool
+	embedding []reflect.Type // the embedded structs on the way to a field; one may embed a pointer to itself
+	found     []string
 }
 
 // search looks at the structs within a type, each once.
@@ -68,15 +69,29 @@ func (s *secretSearch) searchFields(t reflect.Type, table, path string, index []
 		looksSecret := func(column string) bool {
 			return secretname.IsColumn(table, column) && canHoldSecret(f.Type, secretname.MayBeNumber(column), map[reflect.Type]bool{})
 		}
+		embedded := f.Type
+		if embedded.Kind() == reflect.Pointer {
+			embedded = embedded.Elem()
+		}
+
 		switch {
-		case f.Anonymous && f.Type.Kind() == reflect.Struct:
-			s.searchFields(f.Type, table, path, fieldIndex)
-		case f.IsExported() && (looksSecret(f.Name) || looksSecret(keytemplate.TaggedColumn(f.Tag))):
+		case (f.IsExported() || f.Anonymous) && slices.ContainsFunc(namesOf(f), looksSecret):
 			s.found = append(s.found, path+"."+f.Name)
+		case f.Anonymous && embedded.Kind() == reflect.Struct && !slices.Contains(s.embedding, embedded):
+			s.embedding = append(s.embedding, embedded)
+			s.searchFields(embedded, table, path, fieldIndex)
+			s.embedding = s.embedding[:len(s.embedding)-1]
 		default:
 			s.search(f.Type, path+"."+f.Name)
 		}
 	}
+}
+
+// namesOf returns the name of a field, and the names that its tags give it.
+func namesOf(f reflect.StructField) []string {
+	inBun, _, _ := strings.Cut(f.Tag.Get("bun"), ",")
+	inJSON, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	return []string{f.Name, keytemplate.TaggedColumn(f.Tag), inBun, inJSON}
 }
 
 // canHoldSecret reports whether a type has a text or bytes, unlike a flag or a time. For a name such as PIN, an integer counts too.

@@ -15,6 +15,12 @@ func refusalOf[V any](template string, options ...TypedOption) error {
 }
 
 type (
+	password struct{ Plain string }
+	session  struct{ *Record }
+	Record   struct {
+		*Record
+		ID string
+	}
 	apiToken struct{ Value string }
 	setting  struct{ Key, Value string }
 )
@@ -38,6 +44,11 @@ func TestNewTyped_RefusesAFieldThatLooksSecretAndNamesBothTags(t *testing.T) {
 		".Other.Token":             refusalOf[struct{ Other struct{ Token string } }]("a:{token}"),
 		".PIN":                     refusalOf[struct{ PIN *int }]("a:{name}"),
 		"apiToken.Value":           refusalOf[apiToken]("a:{name}"),
+		".password":                refusalOf[struct{ password }]("a:{name}"),
+		"session.ID":               refusalOf[session]("a:{name}"),
+		".Digest": refusalOf[struct {
+			Digest string `bun:"password_hash,notnull"`
+		}]("a:{name}"),
 		".Hash": refusalOf[struct {
 			Hash []byte `gorm:"column:password_hash"`
 		}]("a:{name}"),
