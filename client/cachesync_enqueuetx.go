@@ -43,9 +43,18 @@ func checkTransaction(ctx context.Context, tx Execer) error {
 	if err == nil {
 		_, err = tx.ExecContext(ctx, "RELEASE SAVEPOINT quiesce")
 	}
+	isOutside := mysqlerr.Number(err) == mysqlerr.NoSavepoint
 
-	// MySQL cannot prepare these statements, so a pool that prepares all of them fails earlier.
-	if n := mysqlerr.Number(err); n == mysqlerr.NoSavepoint || n == mysqlerr.NotPreparable {
+	// Some types prepare every statement, which MySQL cannot do for a savepoint. The next statement only sets the default, and is refused
+	// within a transaction. It is the second choice, because a library may log that refusal.
+	if mysqlerr.Number(err) == mysqlerr.NotPreparable {
+		if _, err = tx.ExecContext(ctx, "SET TRANSACTION READ WRITE"); mysqlerr.Number(err) == mysqlerr.InTransaction {
+			return nil
+		}
+		isOutside = err == nil
+	}
+
+	if isOutside {
 		return fmt.Errorf("%w, and got a %T without one", ErrNoTransaction, tx)
 	}
 	return err

@@ -13,6 +13,7 @@ const (
 	NoTable       = 1146
 	NotPreparable = 1295
 	NoSavepoint   = 1305
+	InTransaction = 1568
 )
 
 // Number returns the field Number of the first error in the chain that has one, or 0.

@@ -118,7 +118,7 @@ func TestEnqueueTx_RefusesEveryPoolButRecordsItsEventAndTakesAConnectionWithATra
 	must(t, err)
 	defer conn.Close()
 
-	pools := []client.Execer{w.db, w.db.DB, w.plain, struct{ *sql.DB }{w.plain}, &countingExecer{inner: w.plain}, conn}
+	pools := []client.Execer{w.db, w.db.DB, w.plain, struct{ *sql.DB }{w.plain}, preparing{w.plain}, conn}
 	for _, db := range pools {
 		_, err := w.app.EnqueueTx(t.Context(), db, quiescetest.Source, order(1))
 		if !errors.Is(err, client.ErrNoTransaction) || !strings.Contains(err.Error(), "call Enqueue") {
@@ -139,6 +139,22 @@ func TestEnqueueTx_RefusesEveryPoolButRecordsItsEventAndTakesAConnectionWithATra
 	}
 }
 
+// preparing prepares each statement, as a statement cache does.
+type preparing struct {
+	inner interface {
+		PrepareContext(ctx context.Context, query string) (*sql.Stmt, error)
+	}
+}
+
+func (p preparing) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	statement, err := p.inner.PrepareContext(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	defer statement.Close()
+	return statement.ExecContext(ctx, args...)
+}
+
 // routingDB is a pool that sends its statements to the present transaction, as transaction managers do.
 type routingDB struct {
 	*sql.DB
@@ -153,11 +169,13 @@ func TestEnqueueTx_TakesAWrapperOfAPoolThatUsesATransaction(t *testing.T) {
 	pool.Parallel(t)
 	w := newTxWorld(t)
 	tx := w.begin()
-	_, err := w.app.EnqueueTx(t.Context(), routingDB{w.db.DB, tx}, quiescetest.Source, order(1))
-	must(t, err)
+	for _, wrapper := range []client.Execer{routingDB{w.db.DB, tx}, preparing{tx}} {
+		_, err := w.app.EnqueueTx(t.Context(), wrapper, quiescetest.Source, order(1))
+		must(t, err)
+	}
 	must(t, tx.Commit())
-	if rows := w.outbox(); !slices.Equal(rows, []string{`orders ["1"] - -`}) {
-		t.Errorf("the outbox has %q, want the event", rows)
+	if rows := w.outbox(); !slices.Equal(rows, []string{`orders ["1"] - -`, `orders ["1"] - -`}) {
+		t.Errorf("the outbox has %q, want both events", rows)
 	}
 }
 
