@@ -150,7 +150,7 @@ func (t *Typed[K, V]) get(ctx context.Context, key K) (value V, found bool, err 
 	if req.neverCached {
 		t.warnOnce("a key is never cached, because Quiesce might spell it differently; keep its texts short, without braces, control characters "+
 			"and trailing spaces, put a column that may contain the separator or % last in the template, "+
-			"and use a string in the form that the column has, such as 1.50, if the key's type cannot tell that form", "")
+			"and write a string as the column has it, such as 1.50 for a decimal", "")
 	}
 
 	e, err := t.cache.fetchOne(ctx, req)

@@ -11,8 +11,8 @@ import (
 // keyTypesWithin is how long NewTyped waits for the types of the columns, if its keys depend on them.
 const keyTypesWithin = 2 * time.Second
 
-// learnKeys asks the cluster how it spells the cache's keys, and whether it removes them. Until the answer is there, an id has the form
-// that its type sends to the driver. While the cluster is away, [MaxStale] limits the age of a value under any key.
+// learnKeys asks the cluster how it spells the cache's keys, and whether it removes them. Until the answer is there, a value depends
+// on every form of its id, which takes more keys.
 func (t *Typed[K, V]) learnKeys() {
 	templates := append([]*keytemplate.Template[K, V]{t.keys}, t.dependencies...)
 	answered := make(chan struct{})

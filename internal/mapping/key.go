@@ -48,7 +48,7 @@ func (m *Mapping) Tuple(raw []json.RawMessage) ([]string, error) {
 		column := &m.keyColumns[i]
 		text, reason := keyPartText(raw[i], column.class)
 		if reason == "" {
-			text, reason = column.partOf(m.bytesOfUUID(i, text))
+			text, reason = column.partOf(m.fromUUID(i, text))
 		}
 		if reason != "" {
 			return nil, &KeyError{Part: i, Column: column.Name, Reason: reason}

@@ -128,14 +128,23 @@ func (s spelling) refuses(part string) string {
 	return ""
 }
 
-// bytesOfUUID returns the hexadecimal bytes for a UUID with dashes, if a template says in which order a key column stores them. It
-// returns any other text unchanged.
-func (m *Mapping) bytesOfUUID(keyColumn int, text string) string {
+// fromUUID converts a UUID with dashes for a key column that stores it in another form. It returns any other text unchanged.
+func (m *Mapping) fromUUID(keyColumn int, text string) string {
+	if _, reason := canonicalUUID(text); len(text) != uuidBytes || reason != "" {
+		return text
+	}
+
+	// A template may say whether the column has the UUID's text, or in which order it has the bytes.
 	for _, t := range m.templates {
-		at := slices.Index(t.parts, keyColumn)
-		if len(text) == uuidBytes && at >= 0 && t.spellings[at].isUUID() {
+		if at := slices.Index(t.parts, keyColumn); at >= 0 && (t.spellings[at].isUUID() || t.spellings[at].name == spellText) {
 			return t.spellings[at].read(text)
 		}
+	}
+
+	c := &m.keyColumns[keyColumn]
+	holdsOnlyDigits := (c.class == keyBinary && c.Length == uuidDigits/2) || (c.class == keyText && c.Length == uuidDigits)
+	if holdsOnlyDigits {
+		return strings.ReplaceAll(text, "-", "")
 	}
 	return text
 }

@@ -14,16 +14,22 @@ import (
 const aliasesMax = 16
 
 // Aliases returns the other keys that the leader may remove instead of a key's own, because MySQL finds the rows cafe for Café, and
-// the rows 7 for 07. It returns false if there are too many. The key must have a name, see [Template.Key].
+// the rows 7 for 07, and an id of bytes may have several forms. It returns false if there are too many. The key must have a name, see [Template.Key].
 func (t *Template[K, V]) Aliases(key K) ([]string, bool) {
-	if !slices.ContainsFunc(t.parts, part.isFreeText) {
+	if !slices.ContainsFunc(t.parts, func(p part) bool { return p.isFreeText() || p.inKey.class == classBytes }) {
 		return nil, true
 	}
 	names := []string{t.prefix}
 	for i, p := range t.parts {
-		text, _ := t.spell(i, p.inKey, reflect.ValueOf(key))
-		var longer []string
-		for _, spelled := range p.spellingsOf(text) {
+		var spellings, longer []string
+		if p.inKey.class == classBytes {
+			spellings = t.formsOf(i, p.inKey, reflect.ValueOf(key))
+		} else {
+			text, _ := t.spell(i, p.inKey, reflect.ValueOf(key))
+			spellings = p.spellingsOf(text)
+		}
+
+		for _, spelled := range spellings {
 			for _, name := range names {
 				longer = append(longer, name+spelled+p.after)
 			}
@@ -33,7 +39,7 @@ func (t *Template[K, V]) Aliases(key K) ([]string, bool) {
 		}
 		names = longer
 	}
-	return names[1:], true
+	return names[min(1, len(names)):], len(names) > 0
 }
 
 // isFreeText reports whether a key has the text of this part as its caller spells it.

@@ -35,11 +35,6 @@ func (c column) isBinary() bool { return c.base == "binary" || c.base == "varbin
 
 func (c column) isSpelledAsUUID() bool { return strings.HasPrefix(strings.ToLower(c.spelling), "uuid") }
 
-// holds reports whether the column stores a value of some length unchanged. A BINARY would pad a shorter one.
-func (c column) holds(length int) bool {
-	return length == c.length || (length < c.length && c.base != "binary")
-}
-
 // prints reports whether the leader can spell a value of the column as a text. MySQL also finds the row 1.50 for 1.5, but no change
 // would remove that key.
 func (c column) prints(text string) bool {
@@ -67,8 +62,12 @@ func (t *Template[K, V]) Learn(caches []Declared) (isDeclared bool) {
 		isDeclared = true
 
 		for i, p := range theirs.parts {
-			c := newColumn(cache.Types[p.column], p.spelling)
-			if c.base != "" && p.spelling == t.parts[i].spelling && !slices.Contains(columns[i], c) {
+			// The type says nothing about this template if the cache spells its column in another way.
+			c := column{spelling: t.parts[i].spelling}
+			if p.spelling == c.spelling {
+				c = newColumn(cache.Types[p.column], p.spelling)
+			}
+			if !slices.Contains(columns[i], c) {
 				columns[i] = append(columns[i], c)
 			}
 		}
@@ -77,24 +76,59 @@ func (t *Template[K, V]) Learn(caches []Declared) (isDeclared bool) {
 	return isDeclared
 }
 
-// NeedsTypes reports whether the spelling of a key depends on the types of its columns. See [Template.Learn].
+// NeedsTypes reports whether the key or the value has an id whose spelling depends on its column. See [Template.Learn].
 func (t *Template[K, V]) NeedsTypes() bool {
-	return slices.ContainsFunc(t.parts, func(p part) bool { return p.inKey.class == classBytes })
+	return slices.ContainsFunc(t.parts, func(p part) bool {
+		return p.inKey.class == classBytes || (p.inValue != nil && p.inValue.class == classBytes)
+	})
 }
 
-// spell returns a field of a key or a value as the template's part with some index has it. It returns false if the tables that remove
-// the key would spell it differently.
-func (t *Template[K, V]) spell(index int, f field, v reflect.Value) (string, bool) {
-	learned := t.columns.Load()
-	if learned == nil || len((*learned)[index]) == 0 {
-		return f.spell(v, column{spelling: t.parts[index].spelling})
+// columnsOf returns the columns behind the part with some index. There is at least one, whose type may be unknown.
+func (t *Template[K, V]) columnsOf(index int) []column {
+	if learned := t.columns.Load(); learned != nil && len((*learned)[index]) > 0 {
+		return (*learned)[index]
+	}
+	return t.parts[index].unknown[:]
+}
+
+// spell returns a field of a key or a value as the part with some index has it. It returns false if the leader has no such spelling.
+func (t *Template[K, V]) spell(index int, f field, whole reflect.Value) (string, bool) {
+	if f.class == classBytes {
+		if forms := t.formsOf(index, f, whole); len(forms) > 0 {
+			return forms[0], true
+		}
+		return "", false
 	}
 
-	columns := (*learned)[index]
-	text, ok := f.spell(v, columns[0])
-	for _, c := range columns[1:] {
-		other, otherOK := f.spell(v, c)
-		ok = ok && otherOK && other == text
+	v, ok := f.in(whole)
+	if !ok {
+		return "", false
 	}
-	return text, ok
+	text, ok := spell(v, t.parts[index].spelling)
+	return text, ok && !slices.ContainsFunc(t.columnsOf(index), func(c column) bool { return !c.prints(text) })
+}
+
+// formsOf returns the distinct spellings of an id of bytes in all columns of a part. It returns none if one of them cannot hold the id.
+func (t *Template[K, V]) formsOf(index int, f field, whole reflect.Value) (all []string) {
+	v, ok := f.in(whole)
+	if !ok {
+		return nil
+	}
+	id, ok := idOf(v)
+	if !ok {
+		return nil
+	}
+
+	for _, c := range t.columnsOf(index) {
+		forms := slices.DeleteFunc(id.forms(c), func(form string) bool { return !isCertain(form) })
+		if len(forms) == 0 {
+			return nil
+		}
+		for _, form := range forms {
+			if !slices.Contains(all, form) {
+				all = append(all, form)
+			}
+		}
+	}
+	return all
 }

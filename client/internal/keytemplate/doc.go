@@ -6,7 +6,7 @@
 // column as a field, it is moreover cached only under that spelling. Where the leader's spelling depends on a setting or a
 // collation, this package returns no key, and the value is not cached.
 //
-// The spelling of a UUID depends on its column's type, which the cluster names (id.go).
+// The spelling of a UUID depends on its column's type, which the cluster names. Where a doubt remains, its forms are aliases too (id.go).
 //
 // A test in cluster_test/clients/sdk/redisquiesce compares its keys with those of the leader. A Template is safe for concurrent use, and
 // does no I/O.

@@ -75,21 +75,20 @@ func TaggedColumn(tag reflect.StructTag) string {
 	return column
 }
 
-// spell returns the field of a value as the leader spells it for a column. It returns false for NULL, and if the spelling is uncertain.
-func (f field) spell(v reflect.Value, c column) (string, bool) {
+// in returns the field of a value, or false if a pointer on the way is nil.
+func (f field) in(v reflect.Value) (reflect.Value, bool) {
 	for _, i := range f.index {
 		if v = reflect.Indirect(v); !v.IsValid() {
-			return "", false
+			return v, false
 		}
 		v = v.Field(i)
 	}
-	if v = reflect.Indirect(v); !v.IsValid() {
-		return "", false
-	}
-	if f.class == classBytes {
-		return spellID(v, c)
-	}
+	v = reflect.Indirect(v)
+	return v, v.IsValid()
+}
 
+// spell returns an integer or a text as a key has it, or false for NULL.
+func spell(v reflect.Value, spelling string) (string, bool) {
 	if valuer, ok := v.Interface().(driver.Valuer); ok {
 		stored, err := valuer.Value()
 		if err != nil || stored == nil {
@@ -97,8 +96,7 @@ func (f field) spell(v reflect.Value, c column) (string, bool) {
 		}
 		v = reflect.ValueOf(stored)
 	}
-	text, ok := spellValue(v, c.spelling)
-	return text, ok && c.prints(text)
+	return spellValue(v, spelling)
 }
 
 func spellValue(v reflect.Value, spelling string) (string, bool) {

@@ -2,95 +2,138 @@ package keytemplate
 
 import (
 	"database/sql/driver"
+	"encoding"
 	"fmt"
 	"reflect"
+	"slices"
 	"uuid"
 )
 
 // An id of bytes, such as a UUID or a ULID, does not say how it is stored. The same UUID is 0198c4f2-… in a CHAR(36), and 0198c4f2… in a
-// CHAR(32) or a BINARY(16). The leader spells what the column has, so the column's type decides:
-//
-//   - If the column is made for what the type sends to the driver, which is a text or bytes, the loader passes the id as it is.
-//   - Otherwise the loader converts the id, and the exact length of the column shows to what.
-//   - If the length shows nothing, there is no key.
+// CHAR(32) or a BINARY(16). The leader spells what the column has. So an id has several forms, of which the column's type usually leaves
+// one. If it leaves more, or is unknown, the value is stored under the first form, and depends on the others as aliases.
 
 const (
 	uuidBytes = 16
 	uuidRunes = 36
 )
 
-// spellID spells a value of classBytes.
-func spellID(v reflect.Value, c column) (string, bool) {
+// byteID is a value of classBytes.
+type byteID struct {
+	value any
+	raw   []byte
+	sent  driver.Value // by its method Value, or nil
+}
+
+// idOf returns false for NULL.
+func idOf(v reflect.Value) (id byteID, ok bool) {
 	for v.Kind() == reflect.Struct { // an sql.Null
 		if valid := v.FieldByName("Valid"); !valid.IsValid() || !valid.Bool() {
-			return "", false
+			return id, false
 		}
 		if v = reflect.Indirect(v.Field(0)); !v.IsValid() {
-			return "", false
+			return id, false
 		}
 	}
 
-	id, raw := v.Interface(), bytesOf(v)
-	switch sent := sentFor(id, raw).(type) {
-	case nil:
-		return "", false
-	case []byte:
-		if c.base == "" || c.isBinary() {
-			return spellBytes(sent, c.spelling)
-		}
-	case string:
-		isText := c.base == "" && c.spelling == ""
-		if isText || (c.isText() && c.holds(len(sent))) {
-			return sent, true
-		}
-		if c.spelling == "text" || (c.isBinary() && c.length == len(sent) && !c.isSpelledAsUUID()) {
-			return spellBytes([]byte(sent), c.spelling)
-		}
-	default:
-		return spellValue(reflect.ValueOf(sent), c.spelling)
+	id = byteID{value: v.Interface(), raw: bytesOf(v)}
+	valuer, isValuer := id.value.(driver.Valuer)
+	if !isValuer {
+		return id, true
 	}
-	return spellConverted(id, raw, c)
+
+	sent, err := valuer.Value()
+	id.sent = sent
+	if raw, isBytes := sent.([]byte); isBytes {
+		id.raw = raw
+	}
+	return id, err == nil && sent != nil
 }
 
-// sentFor returns what database/sql sends for an id, or nil for NULL. The MySQL driver takes neither a plain array, of which a loader
-// passes a slice, nor the standard UUID, of which it passes the text.
-func sentFor(id any, raw []byte) driver.Value {
-	switch id := id.(type) {
-	case uuid.UUID:
-		return id.String()
-	case driver.Valuer:
-		if sent, err := id.Value(); err == nil {
-			return sent
+// forms returns the spellings that the leader may have for the id in a column, the likeliest first.
+func (id byteID) forms(c column) []string {
+	sentText, sendsText := id.sent.(string)
+	_, sendsBytes := id.sent.([]byte)
+
+	switch {
+	case id.sent != nil && !sendsText && !sendsBytes: // such as an integer
+		return only(spellValue(reflect.ValueOf(id.sent), c.spelling))
+	case c.base == "uuid":
+		return only(spellBytes(id.raw, "uuid"))
+	case c.isBinary(), c.spelling != "":
+		return id.binaryForms(c)
+	case c.isText() && sendsText && len(sentText) <= c.length: // the loader passes the id as it is
+		return []string{sentText}
+	case c.isText():
+		return fitting(id.textForms(), c)
+	case c.base == "":
+		return id.textForms() // they include the hexadecimal digits of a binary column
+	}
+	return nil
+}
+
+// printed returns the texts that the id's type has for it.
+func (id byteID) printed() (texts []string) {
+	if text, isText := id.sent.(string); isText {
+		texts = append(texts, text)
+	}
+	if marshaler, ok := id.value.(encoding.TextMarshaler); ok {
+		if text, err := marshaler.MarshalText(); err == nil {
+			return append(texts, string(text))
 		}
+	}
+	if stringer, ok := id.value.(fmt.Stringer); ok {
+		texts = append(texts, stringer.String())
+	}
+	return texts
+}
+
+// textForms returns the texts to which a loader may convert the id. The first one is the form of a type that the loader passes as it is.
+func (id byteID) textForms() []string {
+	printed, digits := id.printed(), only(spellBytes(id.raw, "hex"))
+	_, sendsText := id.sent.(string)
+	_, isStandard := id.value.(uuid.UUID)
+	if !sendsText && !isStandard {
+		printed, digits = digits, printed
+	}
+	return slices.Concat(printed, digits, only(spellBytes(id.raw, "uuid")))
+}
+
+// binaryForms returns the spellings for a binary column, which may have the id's bytes or those of its text.
+func (id byteID) binaryForms(c column) (forms []string) {
+	stored := []string{string(id.raw)}
+	switch _, sendsBytes := id.sent.([]byte); {
+	case c.spelling == "uuid_swapped" && len(id.raw) == uuidBytes: // the loader may pass them through UUID_TO_BIN(id, 1), or as they are
+		swapped := slices.Concat(id.raw[4:8], id.raw[2:4], id.raw[:2], id.raw[8:])
+		return slices.Concat(only(spellBytes(id.raw, "uuid")), only(spellBytes(swapped, "uuid")))
+	case c.spelling == "text":
+		stored = append(id.printed(), stored...)
+	case c.isBinary() && !sendsBytes && !c.isSpelledAsUUID():
+		stored = append(stored, id.printed()...)
+	}
+
+	if c.isBinary() {
+		stored = fitting(stored, c)
+	}
+	for _, raw := range stored {
+		forms = append(forms, only(spellBytes([]byte(raw), c.spelling))...)
+	}
+	return forms
+}
+
+// fitting returns the values that a column can hold. If one fills a column of a fixed length, that column was made for it.
+func fitting(values []string, c column) []string {
+	isFixed := c.base == "char" || c.base == "binary"
+	fills := func(value string) bool { return len(value) == c.length }
+	if c.base == "binary" || (isFixed && slices.ContainsFunc(values, fills)) {
+		return slices.DeleteFunc(values, func(value string) bool { return !fills(value) })
+	}
+	return slices.DeleteFunc(values, func(value string) bool { return len(value) > c.length })
+}
+
+func only(form string, ok bool) []string {
+	if !ok {
 		return nil
 	}
-	return raw
-}
-
-// spellConverted spells an id that the loader must convert for its column.
-func spellConverted(id any, raw []byte, c column) (string, bool) {
-	var printed string
-	if stringer, ok := id.(fmt.Stringer); ok {
-		printed = stringer.String()
-	}
-
-	// A column that has room for the id's own text, and more, could hold either form.
-	mayHoldPrinted := printed != "" && len(printed) <= c.length
-	switch {
-	case c.base == "", c.isSpelledAsUUID():
-		return spellBytes(raw, c.spelling)
-	case c.isBinary():
-		text, ok := spellBytes(raw, c.spelling)
-		return text, ok && c.holds(len(raw)) && !mayHoldPrinted
-	case c.base == "uuid":
-		return spellBytes(raw, "uuid")
-	case !c.isText():
-		return "", false
-	case mayHoldPrinted:
-		return printed, len(printed) == c.length
-	case c.length == uuidRunes:
-		return spellBytes(raw, "uuid")
-	}
-	digits, _ := spellBytes(raw, "hex")
-	return digits, len(digits) == c.length
+	return []string{form}
 }

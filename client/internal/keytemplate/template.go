@@ -32,7 +32,8 @@ type part struct {
 	column, spelling string
 	after            string
 	inKey            field
-	inValue          *field // nil if the value lacks the column
+	inValue          *field    // nil if the value lacks the column
+	unknown          [1]column // its columns while their types are unknown
 }
 
 // tokens matches a doubled brace, which stands for one, a column in braces, or a single brace, which is a mistake.
@@ -93,11 +94,11 @@ func (t *Template[K, V]) parse() error {
 		case len(t.parts) > 0 && *literal == "":
 			return fmt.Errorf("two rows could share a key; put a colon before %s", token)
 		default:
-			column, spelling, _ := strings.Cut(strings.Trim(token, "{}"), ":")
+			name, spelling, _ := strings.Cut(strings.Trim(token, "{}"), ":")
 			if spelling != "" && !slices.Contains(spellings, spelling) {
 				return fmt.Errorf("%s has none of the spellings %s", token, strings.Join(spellings, ", "))
 			}
-			t.parts = append(t.parts, part{column: column, spelling: spelling})
+			t.parts = append(t.parts, part{column: name, spelling: spelling, unknown: [1]column{{spelling: spelling}}})
 			literal = &t.parts[len(t.parts)-1].after
 		}
 	}
@@ -175,6 +176,12 @@ func (t *Template[K, V]) Misspelled(key K, value V, isRow bool) string {
 		stored, ok := t.spell(i, *p.inValue, reflect.ValueOf(value))
 
 		isWrong := !ok || stored != asked
+		switch {
+		case p.inKey.class == classBytes:
+			isWrong = !ok || !slices.Contains(t.formsOf(i, p.inKey, reflect.ValueOf(key)), stored)
+		case p.inValue.class == classBytes && t.columnsOf(i)[0].base != "": // a column that is unknown could have any form
+			isWrong = !slices.Contains(t.formsOf(i, *p.inValue, reflect.ValueOf(value)), asked)
+		}
 
 		// Integers and UUIDs have one spelling, so another value is usually the id of a related row, or a column that the loader has
 		// not read. But GORM leaves a zero out of a condition, and then returns any row.

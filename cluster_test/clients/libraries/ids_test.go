@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -116,7 +117,7 @@ func TestTyped_UpdateInvalidatesTheKeyOfEveryTypeOfID(t *testing.T) {
 	char36, char32, char26, roomy := table("CHAR(36)", ""), table("CHAR(32)", ""), table("CHAR(26)", ""), table("VARCHAR(191)", "")
 	binary, binaryAsUUID, binaryAsHex := table("BINARY(16)", ""), table("BINARY(16)", ":uuid"), table("BINARY(16)", ":HEX")
 	varbinary, varbinaryAsText, binary12 := table("VARBINARY(64)", ""), table("VARBINARY(64)", ":text"), table("BINARY(12)", "")
-	price := table("DECIMAL(10,2)", "")
+	price, swapped := table("DECIMAL(10,2)", ""), table("BINARY(16)", ":uuid_swapped")
 	texts := []idTable{char36}
 	if strings.Contains(services.Value[string](t, w.db, "SELECT VERSION()"), "MariaDB") {
 		texts = append(texts, table("UUID", ""))
@@ -148,11 +149,20 @@ func TestTyped_UpdateInvalidatesTheKeyOfEveryTypeOfID(t *testing.T) {
 	wantCached(binary12, x, x.Bytes())
 	wantCached(price, "1.50", "1.5")
 
-	// Nothing shows which form these have in their columns.
-	wantUncached(roomy, l, l.String())
-	wantUncached(roomy, [16]byte(k[:16]), uuid.UUID(k[:16]).String())
-	wantUncached(varbinary, u, u[:])
-	wantUncached(varbinary, k, k)
+	// These columns have room for several forms.
+	for _, table := range []idTable{roomy, varbinary} {
+		id := uuid.New()
+		wantCached(table, id, id.String())
+	}
+	wantCached(varbinary, k, k)
+	wantCached(varbinary, u, u[:])
+	wantCached(roomy, l, l.String())
+	wantCached(roomy, uuid.Max(), strings.Repeat("f", 32))
+	wantCached(roomy, [16]byte(k[:16]), uuid.UUID(k[:16]).String())
+	wantCached(swapped, u, slices.Concat(u[6:8], u[4:6], u[:4], u[8:]))
+	wantCached(swapped, l, l)
+
+	// The leader never spells these so.
 	wantUncached(binary, u.String(), u[:])
 	wantUncached(price, "2.5", "2.5")
 
@@ -170,11 +180,37 @@ func TestTyped_LearnsTheColumnOfKeysThatAreAdoptedAfterItsStart(t *testing.T) {
 	read := counterOf(x, x.template, id, id[:])
 
 	nodes.Shell().Must(t, "quiesce cache adopt late --key '"+x.template+"'")
-	harness.Until(t, "a value under the leader's key", func() bool {
-		read()
-		return x.redis.Exists(t.Context(), "late:"+hex.EncodeToString(id[:])).Val() == 1
+	x.wantInvalidation("a UUID, before its column is known", read, true)
+
+	harness.Until(t, "the value to need no other key", func() bool {
+		x.redis.Del(t.Context(), "late:"+id.String())
+		_, isHit := read()
+		return isHit
 	})
 	x.wantInvalidation("a UUID", read, true)
+}
+
+func TestTyped_CachesAValueWithAnIDOfBytesUnderItsText(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	x, id := w.blog(nodes.Config()).newIDTable("roomy", "VARCHAR(191)", ""), ulid.Make()
+	nodes.Shell().Must(t, "quiesce cache adopt roomy --key '"+x.template+"'")
+
+	type row struct{ ID ulid.ULID }
+	loads := 0
+	rows, err := redisquiesce.NewTyped(x.cache, x.template, time.Hour, func(context.Context, string) (row, error) {
+		loads++
+		return row{id}, nil
+	}, redisquiesce.CheckShare(0), redisquiesce.MaxStale(0))
+	must(t, err)
+	for range 2 {
+		_, err := rows.Get(t.Context(), id.String())
+		must(t, err)
+	}
+	if loads != 1 {
+		t.Errorf("two reads have taken %d loads, want 1", loads)
+	}
 }
 
 func TestEnqueueTx_InvalidatesTheKeyOfAUUID(t *testing.T) {
@@ -184,7 +220,13 @@ func TestEnqueueTx_InvalidatesTheKeyOfAUUID(t *testing.T) {
 	nodes := harness.Start(t, harness.Options{Nodes: 1, MySQL: w.dsn, Outbox: w.dsn, Redis: w.server.Addr})
 	b, id := w.blog(nodes.Config()), uuid.New()
 
-	for x, stored := range map[idTable]any{b.newIDTable("texts", "CHAR(36)", ""): id.String(), b.newIDTable("bytes", "BINARY(16)", ":uuid"): id[:]} {
+	for x, stored := range map[idTable]any{
+		b.newIDTable("texts", "CHAR(36)", ""):                  id.String(),
+		b.newIDTable("digits", "CHAR(32)", ""):                 hex.EncodeToString(id[:]),
+		b.newIDTable("bytes", "BINARY(16)", ""):                id[:],
+		b.newIDTable("swapped", "BINARY(16)", ":uuid_swapped"): slices.Concat(id[6:8], id[4:6], id[:4], id[8:]),
+		b.newIDTable("binary_texts", "VARBINARY(36)", ":text"): id.String(),
+	} {
 		nodes.Shell().Must(t, "quiesce cache adopt "+x.name+" --way outbox --key '"+x.template+"'")
 		read := counterOf(x, x.template, id, stored)
 		read()
