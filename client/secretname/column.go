@@ -27,8 +27,10 @@ var (
 	factName = regexp.MustCompile(`^(is|has)(_|secret|token|passw)` +
 		`|(_|secret|password)(ids?|count|length|(changed|updated|created)?at|on|date|time|timestamp|expiry|expires|expires_in|expiration|ttl|type|name|enabled|required)$`)
 
-	// otherMeaning matches the names in which another word makes the term a topic, or a ticket.
-	otherMeaning = regexp.MustCompile(`_(policy|permissions?|scopes?|algorithm|alg|method|format|status|check|endpoint)$|(boarding|season|day)_?pass`)
+	// otherMeaning matches the end of a name in which the very next word makes a term a topic, or the word before makes it a ticket.
+	// It excuses only that term, so the rest of the name may still suggest a secret.
+	otherMeaning = regexp.MustCompile(`(^|_)((password|token)_(policy|permissions?|scopes?|algorithm|alg|method|format|status)` +
+		`|token_endpoint|(boarding|season)_?pass)$`)
 
 	// secretTable matches the tables whose rows are secrets. Only the end of a name says what a row is, unlike in token_transfers.
 	secretTable = regexp.MustCompile(`(password(_?reset)?|secret|token|credential|otp(_?device)?|mfa|two_?factor|captcha|reset_?hashe?` +
@@ -52,7 +54,7 @@ func IsColumn(table, column string) bool {
 	if plainName.MatchString(column) && secretTable.MatchString(table) {
 		return true
 	}
-	return (Resembles(column) && !otherMeaning.MatchString(column)) || knownPair.MatchString(table+" "+column)
+	return (Resembles(column) && Resembles(otherMeaning.ReplaceAllString(column, ""))) || knownPair.MatchString(table+" "+column)
 }
 
 // Resembles reports whether a name has the term for a secret, even if another word probably gives it another meaning, as in password_policy.

@@ -25,10 +25,13 @@ func TestIsColumn_FindsSecretsInEverySpellingAndSparesTheirTwins(t *testing.T) {
 			"secretariat secretid passwordcount passwordlength"},
 		"abbreviations": {"privkey priv_key pswd psw pword tokenstring otpseed mfa_seed hmac_key master_key pin_hash", "seed privacy"},
 		"cards and codes": {"card_cvv cvc2 pin card_pin card_number ccNum sms_code otep authpass cryptopass header_authorization_encrypted",
-			"cvc_check pin_code spin pinned card_type zip_code phone_number authorization_id"},
-		"other meanings": {"password_hash token_secret", "PASSWORD_POLICY token_permissions boarding_pass password_algorithm"},
-		"facts":          {"password_android token_wechat", "password_changed_at token_count api_key_id is_secret secret_name otp_enabled"},
-		"other words":    {"pass pw salt", "passenger passport compass bypass tokenizer secretary basalt footprint keyboard author_key"},
+			"pin_code spin pinned card_type zip_code phone_number authorization_id"},
+		"other meanings": {"workday_password monday_password holiday_pass day_pass day_passcode onboarding_pass boarding_pass_token secret_season_pass",
+			"boarding_pass seasonPass user_boarding_pass"},
+		"topics": {"password_check token_check secret_endpoint api_key_for_endpoint token_payment_method password_admin_status secret_token_format",
+			"PASSWORD_POLICY token_permissions password_algorithm access_token_scopes token_endpoint"},
+		"facts":       {"password_android token_wechat", "password_changed_at token_count api_key_id is_secret secret_name otp_enabled"},
+		"other words": {"pass pw salt", "passenger passport compass bypass tokenizer secretary basalt footprint keyboard author_key"},
 	} {
 		for name := range strings.FieldsSeq(c.secret) {
 			if !IsColumn("", name) {
