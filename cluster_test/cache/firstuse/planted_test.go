@@ -69,8 +69,31 @@ func TestSecrets_AppearOnlyWhereTheirKeyWasAskedFor(t *testing.T) {
 	s.run("quiesce cache status; quiesce why", "sms_codes")
 
 	s.run("quiesce cache rm sessions --keys --yes; quiesce cleanup ls -o json; quiesce audit -o json", "sessions")
+	s.hideKeysWithPlainNames()
 	s.run("cat notices", "dead_letter", "awaiting_approval")
 	s.search("the node's log", node.Output())
+}
+
+// hideKeysWithPlainNames has secret keys in which no word suggests a secret, so only their columns can hide them.
+func (s searcher) hideKeysWithPlainNames() {
+	s.exec(`CREATE TABLE shop.gates (token VARCHAR(40) PRIMARY KEY, floor INT); INSERT INTO shop.gates VALUES ('pluma', 1), ('plumb', 2);
+		CREATE TABLE shop.resets (token VARCHAR(40) PRIMARY KEY, email TEXT, tries INT); INSERT INTO shop.resets VALUES ('plum', 'a@b.c', 1);
+		CREATE TABLE shop.doors (token VARCHAR(40) PRIMARY KEY, id INT UNIQUE, wing TEXT); INSERT INTO shop.doors VALUES ('plum1', 1, 'west wing');
+		CREATE TABLE shop.lg (id INT PRIMARY KEY, user_id INT, token VARCHAR(40), UNIQUE (user_id, token)); INSERT INTO shop.lg VALUES (1, 1, 'plum1')`)
+	for _, token := range []string{"plum8e7d6c5b4a39281706f5e4d3c2b1", "plum8e7d6c5b4a39281706f5e4d3c2b2"} {
+		s.redis.Do("SET", "resets:"+token, fmt.Sprintf(`{"token":%q,"email":"a@b.c","tries":1}`, token))
+	}
+	s.redis.Do("MSET", "gates:pluma", `{"token":"pluma","floor":1}`, "gates:plumb", `{"token":"plumb","floor":2}`,
+		"gates:plumc", `{"token":"plumc","floor":3}`, "gates_plumd", "1", "doors:plum1", `{"id":1,"wing":"west wing"}`)
+
+	const survey = `quiesce cache survey --mysql "$M" --redis "$R" --values`
+	s.run(survey, "a key resets:* has no row", "gates:{token}")
+	s.run(survey + " -o json")
+	s.run(survey+" -f adopted.yaml", "gates:*", "countries:")
+
+	s.run("quiesce cache add lg --key 'lg:{user_id}:{token}'", "lg:{user_id}:{token}")
+	s.run("quiesce cache adopt; quiesce cache adopt -o json", "gates:{token}")
+	s.run("quiesce cache rm lg --keys --yes; quiesce cleanup ls -o json", "lg:*")
 }
 
 // surveyAndAdopt has an application fill Redis. One key of each table is stale, and one has no row.
@@ -100,7 +123,8 @@ func (s searcher) planAndAdd() {
 		s.run(withCurl + `call /v1/caches/sessions/plan -d '{"table":"sessions"}'; call '/ui/plan?source=main&table=sessions'`)
 		s.redis.Do("DEL", key)
 	}
-	s.redis.Do("SET", "sessions:plum1", "of another program")
+	s.redis.Do("SET", "sessions:plum1", `{"plum2":1}`)
+	s.run("quiesce cache add sessions --dry-run", "[hidden] holds")
 	s.run(withCurl+`call /v1/caches/sessions -X PUT -d '{"table":"sessions"}'`, "cache_refused")
 	s.redis.Do("DEL", "sessions:plum1")
 

@@ -58,7 +58,17 @@ func SurveyDeclared(ctx context.Context, subject Subject, caches []*Declared, pr
 		tables = append(tables, keys.table.name)
 	}
 
+	// An uncovered key may belong to any table, also to one that the file does not name.
+	everyTable, err := openTables(ctx, subject)
+	if err != nil {
+		return Inventory{}, err
+	}
 	uncovered := newKeyCounts(tables, nil)
+	uncovered.learnSecrets(everyTable)
+	for _, keys := range all {
+		uncovered.learnSecrets([]*table{keys.table})
+	}
+
 	result, err := sortDeclaredKeys(ctx, subject, all, uncovered, progress)
 	if err != nil {
 		return Inventory{}, err
@@ -77,6 +87,16 @@ func SurveyDeclared(ctx context.Context, subject Subject, caches []*Declared, pr
 		}
 	}
 	return inventory, nil
+}
+
+// openTables describes the tables that a survey without a file would look at.
+func openTables(ctx context.Context, subject Subject) ([]*table, error) {
+	x := &survey{Subject: subject}
+	err := x.listTables(ctx)
+	for err == nil && len(x.unopened) > 0 {
+		err = x.openNext(ctx)
+	}
+	return x.tables, err
 }
 
 func openDeclared(ctx context.Context, target *rediscache.Target, cache *Declared) (*declaredKeys, error) {

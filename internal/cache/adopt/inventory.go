@@ -132,6 +132,9 @@ func (p *proposer) tryUnderivable(ctx context.Context, s *sample) (*proposal, er
 	t := tiers[0][0]
 	known, listedAs := p.keyCounts.known, p.listedAs
 	x := &proposal{SurveyedTemplate: p.describe(t, listedAs[s.name], s.group, s.values), table: t, form: s.name, reader: t.reader(anyKey)}
+	if t.hasSecretKey(x.Template) { // the shape may have some words of the secret
+		x.Example = x.Template
+	}
 	x.covers = func(key string) bool { return listedAs[known.shapeOf(key)] == x.Template }
 	place := s.placesOf(t)[0]
 	if x.reader == nil || place.Path != "" || len(t.idsAt(s, place)) == 0 {

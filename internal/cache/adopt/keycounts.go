@@ -86,6 +86,7 @@ type keyCounts struct {
 	widths        []int             // the numbers of columns of their composite indexes
 	distinctStems []string
 	known         vocabulary
+	secretTables  []string // the spellings of the tables whose primary key looks secret
 
 	forms   groups // by the key with holes where a column's value may stand
 	tails   groups // by the key with a hole after its last colon, if several segments stand there, as in tag:Red Lamp

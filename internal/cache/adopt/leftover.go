@@ -110,7 +110,11 @@ func (p *proposer) trySingleKeys(ctx context.Context, target *rediscache.Target,
 		if err != nil {
 			return nil, err
 		}
-		if !proposed && template != "" && len(rowless) < uncoveredMax && !secret.InTemplate(template) {
+
+		isSecret := secret.InTemplate(template) || slices.ContainsFunc(p.proposals, func(x proposal) bool {
+			return x.Template == template && x.table.hasSecretKey(template)
+		})
+		if !proposed && template != "" && len(rowless) < uncoveredMax && !isSecret {
 			rowless = append(rowless, api.UncoveredKeys{Form: shape.samples[0], Database: p.database, Keys: 1, Related: true,
 				Reason: api.UncoveredNoRow, Template: template})
 		}

@@ -285,8 +285,13 @@ func (p *proposer) tryUnindexed(ctx context.Context, t *table, indexed *proposal
 func (p *proposer) tryLookups(ctx context.Context, t *table, lookups [][]string) (best *proposal, err error) {
 	form := p.trial.form
 	mayShowSecret := form.keys == 1 && secret.InTemplate(form.name) // nothing shows which of its parts are fixed
+	hasWordForSecret := form.keys == 1 && letters(form.name[p.keyCounts.secretAt(form.name):]) != ""
 	nameSuffices := !p.trial.byName && t.namedIn(form.name)
 	for _, columns := range lookups {
+		if hasWordForSecret && !t.hasSecretAmong(columns) { // the secret would be the fixed text of the template
+			continue
+		}
+
 		found, err := p.trySpellings(ctx, t, columns)
 		if err != nil {
 			return nil, err

@@ -26,6 +26,10 @@ func (c *keyCounts) hasSiblings(key string, t *table) bool {
 // publicForm returns a shape for people. It ends with a star where the rest may be a secret or a person's name.
 func (c *keyCounts) publicForm(shape *group) string {
 	shown := shape.shown(c.known)
+	if at := c.secretAt(shown); at < len(shown) {
+		shown = shown[:at] + "*"
+	}
+
 	segments := runs(shown, inSegment)
 	for i, s := range segments {
 		segment := shown[s.from:s.to]
@@ -41,6 +45,32 @@ func (c *keyCounts) publicForm(shape *group) string {
 		}
 	}
 	return shown
+}
+
+// learnSecrets notes the tables whose primary key looks secret. It must be called before any key is added.
+func (c *keyCounts) learnSecrets(tables []*table) {
+	for _, t := range tables {
+		if t.hasSecretKey("") {
+			c.known.learn(t.name)
+			c.secretTables = append(c.secretTables, t.spellings...)
+		}
+	}
+}
+
+// secretAt returns where a key or a form goes on after the name of a table whose primary key looks secret. Otherwise it returns its length.
+func (c *keyCounts) secretAt(form string) int {
+	segments := runs(form, inSegment)
+	for i, s := range segments {
+		words := wordsOf(form[s.from:s.to])
+		name, isNamed := findName(words, c.secretTables)
+		switch {
+		case isNamed && i+1 < len(segments):
+			return segments[i+1].from
+		case isNamed && name.to < len(words):
+			return s.from + len(c.knownBeginning(form[s.from:s.to]))
+		}
+	}
+	return len(form)
 }
 
 // knownBeginning returns a segment up to the last word before its first star that is a known name or speaks of a sign-in.

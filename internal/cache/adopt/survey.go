@@ -166,6 +166,7 @@ func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline t
 			names = append(names, t.name)
 		}
 		x.keyCounts = newKeyCounts(names, widthsOf(x.tables))
+		x.keyCounts.learnSecrets(x.tables)
 		for _, t := range x.tables {
 			x.keyCounts.known.learn(t.source.Database())
 			x.keyCounts.known.learn(slices.Concat(t.lookups...)...)
@@ -225,6 +226,9 @@ func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadlin
 
 	var templates []api.SurveyedTemplate
 	for _, p := range x.proposer.proposals {
+		if slices.ContainsFunc(caches, func(c Cache) bool { return c.mayBeQuotedBy(p) }) {
+			continue
+		}
 		if at := slices.IndexFunc(caches, func(c Cache) bool { return c.makesNeedless(p) }); at >= 0 {
 			p.Cache = caches[at].Name
 		}

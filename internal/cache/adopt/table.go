@@ -70,7 +70,13 @@ func (t *table) columnsIn(template string) []string {
 
 // hasSecretKey reports whether the keys of a template must not be shown.
 func (t *table) hasSecretKey(template string) bool {
-	return mapping.Spec{Table: t.name, Key: template, KeyColumns: t.columnsIn(template)}.HasSecretKey(t.columns...)
+	spec := mapping.Spec{Table: t.name, PrimaryKey: mapping.PrimaryKeyOf(t.columns), Key: template, KeyColumns: t.columnsIn(template)}
+	return spec.HasSecretKey(t.columns...)
+}
+
+// hasSecretAmong reports whether one of some columns looks secret.
+func (t *table) hasSecretAmong(columns []string) bool {
+	return slices.ContainsFunc(t.columns, func(c mapping.Column) bool { return slices.Contains(columns, c.Name) && c.LooksSecret(t.name) })
 }
 
 func openTable(ctx context.Context, source *mysql.Source, name string) (t *table, err error) {
