@@ -147,10 +147,27 @@ func (d *draft) questionSecrets(t valueTable) error {
 	}
 
 	if len(undecided) > 0 {
-		return invalid("the cache copies what looks secret to Redis: %s. To remove that from its values, add %s. To keep it, list it with the other columns",
-			strings.Join(undecided, ", "), d.spellOption("--exclude", "exclude", undecided...))
+		return invalid("the cache copies what looks secret to Redis: %s. To remove that from its values, add %s. To keep it, %s",
+			strings.Join(undecided, ", "), d.spellOption("--exclude", "exclude", undecided...), d.howToList(t, ""))
 	}
 	return nil
+}
+
+// howToList says where a column is named so that it is cached. In a file, an embedded table or a parent has a list of its own. The
+// example has the columns that are not withheld, and the further one, which may be "".
+func (d *draft) howToList(t valueTable, further string) string {
+	if !d.isEntry || t.prefix == "" {
+		return "list it with the other columns"
+	}
+
+	var names []string
+	for _, c := range columnsOf(t.Table) {
+		isCached := c.Kind != mapping.KindUnsupported && !slices.Contains(d.exclude, t.prefix+c.Name) && d.whyWithheld(t, c) == ""
+		if isCached || c.Name == further {
+			names = append(names, c.Name)
+		}
+	}
+	return "list the columns in the entry of its table, as in {table: " + t.Name + ", " + d.spellOption("--columns", "columns", names...) + "}"
 }
 
 // addColumns adds those that are named, or all if the list is open.

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -134,6 +135,33 @@ func TestSecret_ThatACacheHasStaysUntilItIsExcluded(t *testing.T) {
 		obstacles := h.plan(h.request(request)).Obstacles
 		if (len(obstacles) > 0) != (want != "") || !strings.Contains(fmt.Sprint(obstacles), want) {
 			t.Errorf("%s has the obstacles %v, want the advice %q", request, obstacles, want)
+		}
+	}
+}
+
+func TestSecret_OfAnEmbeddedTableIsCachedByFollowingTheAdvice(t *testing.T) {
+	t.Parallel()
+	for _, isStored := range []bool{false, true} {
+		w := newWorldWithSecrets(t)
+		const short = "apply {columns: [id], embed: [posts]}"
+		want := "id posts.id posts.user_id posts.editToken*"
+		if isStored {
+			stored := mapping.SpecOf(w.plan(w.request(short)).Spec)
+			stored.Embed[0].Columns = append(stored.Embed[0].Columns, mapping.ColumnSpec{Name: "editToken"})
+			w.carryOut(api.CachePlan{Name: cache, Spec: encoded(stored), Setup: &api.MappingSetup{}})
+			want = strings.TrimSuffix(want, "*")
+		}
+
+		plan := w.plan(w.request(short))
+		said := fmt.Sprint(plan.Obstacles, plan.Notes)
+		entry := regexp.MustCompile(`\{table: .*?\}`).FindString(said)
+		if entry == "" {
+			t.Fatalf("got %s, want an entry to copy", said)
+		}
+
+		plan = w.plan(w.request("apply {columns: [id], embed: [" + entry + "]}"))
+		if got := columnsWithMasks(mapping.SpecOf(plan.Spec)); got != want || len(plan.Obstacles) > 0 {
+			t.Errorf("%s caches %q with the obstacles %v, want %q", entry, got, plan.Obstacles, want)
 		}
 	}
 }
