@@ -96,6 +96,9 @@ func (c *cli) spelledOut(ctx context.Context, m api.Mapping) mapping.Spec {
 	if spec.Codec == 0 && spec.Mode != mapping.Invalidate && c.mayHaveFloats(ctx, spec) {
 		spec.Codec = 1
 	}
+	if spec.Zone == "" && c.mayUseZone(ctx, spec) {
+		spec.Zone = "UTC"
+	}
 
 	// Once a named column of a parent is gone, every column invalidates, because it may have been renamed to any of them.
 	for i, parent := range spec.Parents {
@@ -125,6 +128,35 @@ func (c *cli) describeTable(ctx context.Context, source string, name mapping.Tab
 	path := withQuery("/v1/sources/"+url.PathEscape(source)+"/table", url.Values{"name": {name.String()}})
 	err = c.call(ctx, http.MethodGet, path, nil, &table)
 	return table, err
+}
+
+// mayUseZone reports whether a cache's values depend on its zone. If a table cannot be described, its columns may all be times.
+func (c *cli) mayUseZone(ctx context.Context, spec mapping.Spec) bool {
+	var assumed, described []mapping.Column
+	of := func(table, name, kind string) mapping.Column {
+		column := mapping.NewColumn(name, kind, false)
+		column.Table = table
+		return column
+	}
+	for _, table := range spec.Tables() {
+		for _, name := range spec.UsedColumns(table) {
+			assumed = append(assumed, of(table, name, "datetime"))
+		}
+	}
+	if !spec.UsesZone(assumed) { // most caches have no formats, and need no request
+		return false
+	}
+
+	for _, name := range spec.Tables() {
+		table, err := c.describeTable(ctx, spec.Source, mapping.TableName{Database: spec.Database, Table: name})
+		if err != nil {
+			return true
+		}
+		for _, column := range table.Columns {
+			described = append(described, of(name, column.Name, column.Type))
+		}
+	}
+	return spec.UsesZone(described)
 }
 
 func (c *cli) mayHaveFloats(ctx context.Context, spec mapping.Spec) bool {

@@ -176,10 +176,30 @@ func (c *cli) openOnce(ctx context.Context, asked onceAsked, p *onceServers) (er
 	if err := p.inspect(ctx); err != nil {
 		return err
 	}
+	if err := c.takeZone(ctx, p); err != nil {
+		return err
+	}
 	if _, err := p.source.Received(ctx); err != nil && !errors.Is(err, mysql.ErrBehind) { // a replica that is behind will catch up
 		return &exitError{exitFailed, err}
 	}
 	return p.probe(ctx)
+}
+
+// takeZone gives the mapping the zone that a node would take from the same address, unless the mapping or --zone names one.
+func (c *cli) takeZone(ctx context.Context, p *onceServers) error {
+	if p.spec.Zone != "" || (p.forms != nil && p.forms.Zone != nil) {
+		return nil
+	}
+	if err := p.spec.TakeZone(p.source.Zone(), p.columns); err != nil {
+		return usage("%w", err)
+	}
+	if p.spec.Zone == "" {
+		return nil
+	}
+
+	c.say("DATETIME and DATE columns are taken as local times of " + p.spec.Zone + ", as --mysql says; " +
+		"if the cache has them as UTC, write zone: UTC in the mapping file")
+	return p.inspect(ctx)
 }
 
 // connect creates the clients for both servers, without connecting yet.
@@ -196,7 +216,9 @@ func (c *cli) connect(asked onceAsked, p *onceServers) (err error) {
 		return usage("%w", err)
 	}
 	parsed, _ := mysql.ParseAddress(dsn) // Open has accepted it
-	if parsed.Zone != "" {               // the mapping and --zone say how times are compared
+
+	// The times that an application has cached are compared as the mapping and --zone say.
+	if parsed.Zone != "" && cmp.Or(p.spec.Mode, mapping.Invalidate) == mapping.Invalidate {
 		parsed.Ignored = append(parsed.Ignored, "its time zone")
 	}
 	c.noteIgnored("--mysql", parsed.Ignored)

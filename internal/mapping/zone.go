@@ -1,6 +1,9 @@
 package mapping
 
 import (
+	"encoding/json"
+	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -10,6 +13,53 @@ import (
 
 // Zone returns the zone of the mapping's DATETIME and DATE columns, or nil if it declares none.
 func (m *Mapping) Zone() *time.Location { return m.zone }
+
+// IsUTC reports whether the zone of a specification or an address is UTC, by name or by default.
+func IsUTC(name string) bool { return name == "" || name == "UTC" }
+
+// UsesZone reports whether a value that the mapping writes depends on its zone. columns describes the columns of all its tables.
+func (s Spec) UsesZone(columns []Column) bool {
+	isLocalTime := func(table, name string) bool {
+		return slices.ContainsFunc(columns, func(c Column) bool {
+			isOfTable := c.Table == table || (c.Table == "" && table == s.Table)
+			return isOfTable && strings.EqualFold(c.Name, name) && (c.Base() == "datetime" || c.Base() == "date")
+		})
+	}
+	formats := func(table string, cached []ColumnSpec) bool {
+		return slices.ContainsFunc(cached, func(c ColumnSpec) bool { return c.Format != "" && isLocalTime(table, c.Name) })
+	}
+
+	uses := formats(s.Table, s.Columns) || (s.Group != nil && isLocalTime(s.Table, s.Group.Score))
+	for _, e := range s.Embed {
+		uses = uses || formats(e.Table, e.Columns)
+	}
+	for _, p := range s.Parents {
+		uses = uses || formats(p.Table, p.Columns)
+	}
+	return uses && s.Mode != Invalidate
+}
+
+// WritesUTC reports whether a stored mapping writes its DATETIME or DATE columns as UTC. It goes on doing so, whatever the address of
+// its source says, until somebody names another zone.
+func WritesUTC(storedSpec, storedColumns []byte) bool {
+	var columns []Column
+	_ = json.Unmarshal(storedColumns, &columns) // a mapping that does not exist has none
+	spec := SpecOf(storedSpec)
+	return IsUTC(spec.Zone) && spec.UsesZone(columns)
+}
+
+// TakeZone gives the specification the zone in the address of its source, if it needs a zone and names none.
+func (s *Spec) TakeZone(ofAddress string, columns []Column) error {
+	if s.Zone != "" || IsUTC(ofAddress) || !s.UsesZone(columns) {
+		return nil
+	}
+	if _, err := zone.Load(ofAddress); err != nil {
+		return errors.New("the address of the source has a time zone such as Local, which may mean any, or several that disagree; " +
+			"name the zone of the DATETIME and DATE columns with --zone, or with zone in a file, such as Asia/Shanghai or UTC")
+	}
+	s.Zone = ofAddress
+	return nil
+}
 
 // resolveZone returns nil if the specification has no zone, or a wrong one.
 func (s Spec) resolveZone(f *faults) *time.Location {

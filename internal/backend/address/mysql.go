@@ -115,7 +115,7 @@ func (m *MySQL) Take(options []Option) error {
 		case "allowcleartextpasswords", "enablecleartextplugin":
 			m.Cleartext = isOn(o.Value)
 		case "servertimezone", "connectiontimezone", "timezone", "loc":
-			m.Zone = zoneName(o.Value)
+			m.takeZone(o)
 		default:
 			if taken, err := encryption.take(o); err != nil {
 				return err
@@ -127,6 +127,19 @@ func (m *MySQL) Take(options []Option) error {
 
 	m.Addr, m.Encryption = m.Addr+port, encryption.result()
 	return nil
+}
+
+// takeZone takes the zone of a driver. Zones that disagree are joined to a name that no zone has, so only a cache that needs a zone
+// is refused.
+func (m *MySQL) takeZone(o Option) {
+	switch name := zoneName(o.Value); {
+	case strings.EqualFold(o.Name, "time_zone"): // a variable of MySQL's session, which does not apply to DATETIME values
+		m.Ignored = append(m.Ignored, shown(o))
+	case m.Zone == "":
+		m.Zone = name
+	case name != "" && name != m.Zone:
+		m.Zone += "," + name
+	}
 }
 
 // zoneOffset matches GMT+8, UTC-03:30 and +0800. A plus that was not escaped may have become a space.

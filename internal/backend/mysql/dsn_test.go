@@ -86,13 +86,17 @@ func TestParseAddress_KeepsTheZoneOfAnApplication(t *testing.T) {
 		"jdbc:mysql://db/shop?connectionTimeZone=UTC-03:30": "-03:30",
 		"mysql://db/shop?timezone=Z":                        "UTC",
 		"u:p@tcp(db)/shop?loc=Europe%2FBerlin":              "Europe/Berlin",
+		"u:p@tcp(db)/shop?time_zone=%27%2B08:00%27":         "",
+		"u:p@tcp(db)/shop?loc=UTC&time_zone=%27UTC%27":      "UTC",
+		"mysql://db/shop?timezone=Z&loc=UTC":                "UTC",
+		"mysql://db/shop?timezone=Asia/Shanghai&loc=UTC":    "Asia/Shanghai,UTC",
 		"u:p@tcp(db)/shop?loc=Local":                        "Local",
 		"u:p@tcp(db)/shop?serverTimezone=GMT+8":             "+08:00",
 		"u:p@tcp(db)/shop":                                  "",
 	} {
 		parsed, err := ParseAddress(dsn)
 		written, _ := ParseAddress(parsed.URL())
-		if err != nil || parsed.Zone != want || written.Zone != want || len(parsed.Ignored) > 0 {
+		if err != nil || parsed.Zone != want || written.Zone != want || len(parsed.Ignored) != strings.Count(dsn, "time_zone") {
 			t.Errorf("%s: got %+v, %v, and %q from its URL; want the zone %q", dsn, parsed, err, written.Zone, want)
 		}
 	}

@@ -52,6 +52,7 @@ type Source struct {
 	name         string
 	database     string
 	address      string
+	zone         string
 	queryTimeout time.Duration
 	readBytesMax int
 	anyServer    bool
@@ -111,7 +112,8 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 		}
 		return newPool(opener, explainer{probe, own.setting, own.where}, cfg.ConnectionsMax)
 	})
-	return &Source{name: cfg.Name, database: database, address: session.Addr, queryTimeout: cfg.QueryTimeout,
+	parsed, _ := ParseAddress(cfg.DSN) // parseDSN has accepted it
+	return &Source{name: cfg.Name, database: database, address: session.Addr, zone: parsed.Zone, queryTimeout: cfg.QueryTimeout,
 		readBytesMax: readBytesMaxDefault, anyServer: cfg.AnyServer, primary: cfg.Primary, pool: own, server: at,
 		known: &knownIndexes{}, locks: &lockedTables{}, batches: newBatches(), profile: &atomic.Pointer[profile]{}}, nil
 }
@@ -139,6 +141,9 @@ func (cfg Config) Account() string {
 	parsed.Database, parsed.Zone = "", ""
 	return cfg.Host + " " + parsed.Socket + " " + parsed.URL()
 }
+
+// Zone returns the time zone that the source's address names, or "".
+func (s *Source) Zone() string { return s.zone }
 
 // In returns the source for another database of the same server. It uses the same connections, and need not be closed. With
 // an empty name it returns s. The methods that take a mapping or a specification change to its database by themselves.

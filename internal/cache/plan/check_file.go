@@ -31,6 +31,6 @@ func (d *checking) outlastsApply(ctx context.Context, asked api.CacheRequest) bo
 		lasting.Way = asked.Way
 	}
 
-	fitted, err := d.declare(ctx, d.name, lasting, func(string) error { return nil }) // the caller may use these servers
+	fitted, err := d.declare(ctx, d.name, d.stored(d.name), lasting, func(string) error { return nil }) // the caller may use these servers
 	return err == nil && sameSpec(fitted.spec, d.spec)
 }

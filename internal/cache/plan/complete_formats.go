@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/util/zone"
 )
 
 func isLocalTime(c mapping.Column) bool { return c.Base() == "datetime" || c.Base() == "date" }
@@ -27,47 +26,48 @@ func (t valueTable) chooseTypedFormat(c mapping.Column, spec *mapping.ColumnSpec
 	}
 }
 
-func (t valueTable) formatsLocalTime() bool {
-	return slices.ContainsFunc(*t.cached, func(spec mapping.ColumnSpec) bool { return spec.Format != "" && isLocalTime(t.column(spec.Name)) })
-}
-
 func (t valueTable) formatsTimestamp() bool {
 	return slices.ContainsFunc(*t.cached, func(spec mapping.ColumnSpec) bool {
 		return spec.Format != "" && t.column(spec.Name).Base() == "timestamp"
 	})
 }
 
-// usesZone reports whether a value that the cache writes depends on its zone.
-func (d *draft) usesZone() bool {
-	tables := d.valueTables()
-	scoresByTime := d.spec.Group != nil && isLocalTime(tables[0].column(d.spec.Group.Score))
-	return d.spec.Mode != mapping.Invalidate && (scoresByTime || slices.ContainsFunc(tables, valueTable.formatsLocalTime))
-}
-
 // completeZone takes the zone from the address of the source, unless the cache names one, or writes its times as UTC already.
 func (d *draft) completeZone() error {
 	s := &d.spec
-	writesUTC := d.old != nil && d.old.Zone == "" && (&draft{spec: *d.old, table: d.table, embedded: d.embedded}).usesZone()
-	if s.Zone == "" && d.sourceZone != "" && d.usesZone() && !writesUTC && !d.isConfirmed {
-		if _, err := zone.Load(d.sourceZone); err != nil {
-			return invalid("the address of source %s has a time zone such as Local, which may mean any; name the zone of the "+
-				"DATETIME and DATE columns with --zone, or with zone in a file, such as Asia/Shanghai or UTC", s.Source)
+	columns := columnsOf(d.table)
+	for _, table := range d.embedded {
+		for _, c := range columnsOf(table) {
+			c.Table = table.Name
+			columns = append(columns, c)
 		}
-		s.Zone = d.sourceZone
 	}
-	if s.Zone == "UTC" { // the default
+	usesZone := s.UsesZone(columns)
+
+	// UTC has two spellings, and a change between them would fill the cache again. It is stored by name where the address names
+	// another zone, which the cache would otherwise take as soon as it needs one.
+	wasUTC := d.old != nil && mapping.IsUTC(d.old.Zone)
+	repeatsUTC := wasUTC && s.Zone == "UTC" && (d.old.Zone == "UTC" || (d.isEntry && !usesZone))
+	switch {
+	case !mapping.IsUTC(s.Zone):
+	case repeatsUTC, mapping.WritesUTC(d.record.Spec, d.record.Columns):
+		s.Zone = d.old.Zone
+	case mapping.IsUTC(d.sourceZone), s.Mode == mapping.Invalidate:
 		s.Zone = ""
+	default:
+		if err := s.TakeZone(d.sourceZone, columns); err != nil {
+			return invalid("%v", err)
+		}
 	}
 
 	if s.Mode != mapping.Invalidate {
-		d.noteZone()
+		d.noteZone(usesZone)
 	}
 	return nil
 }
 
-func (d *draft) noteZone() {
-	tables, usesZone := d.valueTables(), d.usesZone()
-	hasTimestamp := slices.ContainsFunc(tables, valueTable.formatsTimestamp)
+func (d *draft) noteZone(usesZone bool) {
+	hasTimestamp := slices.ContainsFunc(d.valueTables(), valueTable.formatsTimestamp)
 	switch {
 	case usesZone && d.spec.Zone != "":
 		d.note("times", "DATETIME and DATE columns are taken as local times of %s", d.spec.Zone)
@@ -76,7 +76,7 @@ func (d *draft) noteZone() {
 	case d.spec.Zone != "" && !hasTimestamp:
 		d.advise("times", "typed", "the zone changes no value, because no column has a format for local times", "--typed gives them one")
 	}
-	if d.spec.Zone != "" && hasTimestamp {
+	if !mapping.IsUTC(d.spec.Zone) && hasTimestamp {
 		d.note("times", "the zone does not apply to TIMESTAMP columns, which keep the instant that MySQL has stored; "+
 			"a driver that is set to %s reads another instant unless the time_zone of its session is that zone too", d.spec.Zone)
 	}

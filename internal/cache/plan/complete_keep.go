@@ -15,11 +15,7 @@ import (
 func (d *draft) completeKeep() error {
 	var patterns []string
 	for _, pattern := range d.spec.Keep {
-		items := strings.FieldsFunc(pattern, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-		isList := len(items) > 1 && !slices.ContainsFunc(items, func(item string) bool { return !d.beginsLikeKey(item) })
-		if !isList {
-			items = []string{pattern}
-		}
+		items := d.splitPatterns(pattern)
 		if limit := mapping.ListMax("keep"); len(items) > limit {
 			return invalid("keep: has %d entries, at most %d are allowed", len(items), limit)
 		}
@@ -41,12 +37,37 @@ func (d *draft) completeKeep() error {
 	return nil
 }
 
-// beginsLikeKey reports whether a text has the fixed beginning of a template, as user:lock has that of user:{id}.
-func (d *draft) beginsLikeKey(text string) bool {
-	return slices.ContainsFunc(d.spec.Templates(), func(template string) bool {
-		fixed, _, _ := strings.Cut(template, "{")
-		return fixed != "" && strings.HasPrefix(text, fixed)
+func isListSeparator(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }
+
+// splitPatterns returns the items of a list if each looks like a key of the cache, and otherwise the text as one pattern.
+func (d *draft) splitPatterns(written string) []string {
+	templates := d.spec.Templates()
+	keysHaveSeparator := strings.ContainsFunc(strings.Join(templates, ""), func(r rune) bool {
+		return isListSeparator(r) && strings.ContainsRune(written, r)
 	})
+	looksLikeKey := func(item string) bool {
+		return slices.ContainsFunc(templates, func(template string) bool {
+			fixed, _, _ := strings.Cut(template, "{")
+			_, rest, _ := strings.Cut(template, "}")
+			afterColumn, _, _ := strings.Cut(rest, "{")
+			switch {
+			case fixed != "" && strings.HasPrefix(item, fixed): // user:lock for user:{id}
+				return true
+			case keysHaveSeparator:
+				return false
+			case len(item) > 1 && item[0] == '*':
+				return true
+			}
+			return fixed == "" && afterColumn != "" && strings.Contains(item, afterColumn) // eu:user:lock for {region}:user:{id}
+		})
+	}
+
+	items := strings.FieldsFunc(written, isListSeparator)
+	isList := len(items) > 1 || (len(items) == 1 && !keysHaveSeparator)
+	if isList && !slices.ContainsFunc(items, func(item string) bool { return !looksLikeKey(item) }) {
+		return items
+	}
+	return []string{written}
 }
 
 func isUnder(prefixes []string, pattern string) bool {
@@ -77,7 +98,7 @@ func (d *draft) whyUnprotected(pattern string) string {
 		case strings.Contains(strings.Join(templates, " "), syntax): // the keys have this text, such as a hash tag
 		case syntax == ",":
 			return fmt.Sprintf("%s under keep is one pattern with a comma; for several, write %s, and for a comma in a key, write *",
-				pattern, d.spellOption("--keep", "keep", strings.Split(pattern, ",")...))
+				pattern, d.spellOption("--keep", "keep", withoutEmpty(strings.Split(pattern, ","))...)) // an empty one would drop the present patterns
 		default:
 			return fmt.Sprintf("in the pattern %s under keep, %s is plain text, because only * stands for other text; write %s",
 				pattern, syntax, strings.ReplaceAll(pattern, syntax, "*"))

@@ -50,6 +50,14 @@ func TestKeep_ProtectsWhatWasMeantOrIsRefused(t *testing.T) {
 		"add --key u:{id},{email} --keep u:0,*":              "u:0,*",
 		"add --key u?id={id} --keep u?id=0":                  "u?id=0",
 		"add --keep users:a,usres:b":                         "REFUSED write --keep users:a --keep usres:b",
+		"add --keep users:a,usres:b,":                        "REFUSED write --keep users:a --keep usres:b, and",
+		"add --keep users:next_id,":                          "users:next_id",
+		"add --keep *:lock,*:next":                           "*:lock + *:next",
+		"add --key {email}:k:{id} --keep *:k:next,eu:k:lock": "*:k:next + eu:k:lock",
+		"apply {keep: ['users:a ', 'users:b;users:c']}":      "users:a + users:b + users:c",
+		"apply {keep: ['users:next_id *:lock']}":             "users:next_id + *:lock",
+		"apply {keep: ['users:Ann *', 'users:a;b']}":         "users:Ann * + users:a;b",
+		"add --key u:{id},{email} --keep u:0,*.org":          "u:0,*.org",
 		"add --keep usres:*":                                 "REFUSED fits no template",
 		"add --keep users:lock:{name}":                       "REFUSED write users:lock:*",
 		"add --keep users:9[0-9]":                            "REFUSED write users:9*",
@@ -94,7 +102,13 @@ func TestZone_ComesFromTheAddressUnlessTheCacheHasOne(t *testing.T) {
 		{"", "Asia/Shanghai", "apply {typed: true}", "Asia/Shanghai"},
 		{"add", "+08:00", "add --typed true", "+08:00"},
 		{"", "Asia/Shanghai", "add --typed true --zone Europe/Berlin", "Europe/Berlin"},
-		{"", "Asia/Shanghai", "add --typed true --zone UTC", ""},
+		{"", "Asia/Shanghai", "add --typed true --zone UTC", "UTC"},
+		{"", "", "add --typed true --zone UTC", ""},
+		{"", "Asia/Shanghai,UTC", "add", ""},
+		{"", "Asia/Shanghai,UTC", "add --typed true", "REFUSED name the zone"},
+		{"add", "Asia/Shanghai", "apply {typed: true, zone: UTC}", "UTC"},
+		{"apply {zone: UTC}", "Asia/Shanghai", "apply {zone: UTC}", ""},
+		{"apply {typed: true}", "Asia/Shanghai", "apply {typed: true, zone: UTC}", ""},
 		{"", "UTC", "add --typed true", ""},
 		{"", "Local", "add", ""},
 		{"", "Local", "add --typed true", "REFUSED name the zone"},
@@ -112,6 +126,36 @@ func TestZone_ComesFromTheAddressUnlessTheCacheHasOne(t *testing.T) {
 		if h.send(c.line) {
 			h.wantNoChange(c.line)
 			h.wantNoChange(h.export())
+		}
+	}
+}
+
+func TestZone_DeclaredUTCLastsUntilTheCacheNeedsIt(t *testing.T) {
+	t.Parallel()
+	h := &history{world: newWorld(t), excluded: map[string]bool{}}
+	h.users.Columns = append(h.users.Columns, column("born", "datetime"))
+	h.zone = "Asia/Shanghai"
+
+	h.send("add --zone UTC")
+	h.wantPlan("add --typed true", "UTC", zoneOf)
+}
+
+func TestExclude_WithoutANameIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{"add --exclude ,", "apply {exclude: [' ']}"} {
+		newWorld(t).wantPlan(line, "REFUSED has no column", cachedNames)
+	}
+}
+
+func TestPreview_WarnsOfAnExcludedColumnThatMayHaveBeenDropped(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for excluded, wantsWarning := range map[string]bool{"legacy": true, "salary": false} {
+		request := w.request("apply {adopt: ['u:{id}'], exclude: [" + excluded + "]}")
+		_, plan, err := w.planner().PreviewAdoption(t.Context(), cache, request)
+		warns := slices.ContainsFunc(plan.Notes, func(n api.CacheNote) bool { return n.Topic == "warning" && strings.Contains(n.Text, excluded) })
+		if err != nil || warns != wantsWarning {
+			t.Errorf("%s: got the error %v and the notes %v, want no error and a warning: %t", excluded, err, plan.Notes, wantsWarning)
 		}
 	}
 }

@@ -59,7 +59,7 @@ type Keyspace interface {
 // Plan returns what a request would do. permit returns an error for a source or target that the caller may not use, and
 // Plan returns that error before it asks the server anything. Other errors are those of package catalog.
 func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest, permit func(server string) error) (api.CachePlan, error) {
-	d, err := p.declare(ctx, name, asked, permit)
+	d, err := p.declare(ctx, name, p.stored(name), asked, permit)
 	if err == nil {
 		c := &checking{Planner: p, draft: d}
 		c.warnOfFile(ctx, asked)
@@ -78,8 +78,9 @@ func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest,
 }
 
 // declare takes the first two steps, after which the specification is complete. The draft is never nil.
-func (p *Planner) declare(ctx context.Context, name string, asked api.CacheRequest, permit func(server string) error) (*draft, error) {
-	d := &draft{name: name, record: p.stored(name), exclude: asked.Exclude, ownsPrefix: asked.OwnsPrefix, typed: asked.Typed, adopt: asked.Adopt,
+func (p *Planner) declare(ctx context.Context, name string, record fsm.Mapping, asked api.CacheRequest,
+	permit func(server string) error) (*draft, error) {
+	d := &draft{name: name, record: record, exclude: asked.Exclude, ownsPrefix: asked.OwnsPrefix, typed: asked.Typed, adopt: asked.Adopt,
 		overwrite: asked.Overwrite, force: asked.Force, takeOver: asked.TakeOver, refill: asked.Refill, noSchedule: asked.NoSchedule,
 		noRows: asked.NoRows, schemaOnly: asked.SchemaOnly, literalPrefixes: asked.LiteralPrefixes, invalidateExisting: asked.InvalidateExisting}
 	if d.record.Name != "" {

@@ -117,6 +117,11 @@ const PasswordsFile = "passwords"
 // shellSyntax matches a password with quotes or a comment, which a shell would remove.
 var shellSyntax = regexp.MustCompile(`^".*"$|^'.*'$|\s#`)
 
+// FitsPasswordsFile reports whether a node would read a password from [PasswordsFile] as it is.
+func FitsPasswordsFile(password string) bool {
+	return password == strings.TrimSpace(password) && !strings.ContainsAny(password, "\r\n") && !shellSyntax.MatchString(password)
+}
+
 // readPassword returns the password with a name. Several lines may have that name only if they agree.
 func (p *parsing) readPassword(path, name string) (string, error) {
 	content, err := textfile.Read(path, configBytesMax)

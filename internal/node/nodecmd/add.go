@@ -82,7 +82,7 @@ func (r *addRun) run(ctx context.Context) error {
 		return err
 	}
 
-	source, target, err := r.parse(r.getenv, r.out)
+	source, target, err := r.parseToStore(r.getenv, r.out)
 	if err != nil {
 		return err
 	}

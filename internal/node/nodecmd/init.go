@@ -165,7 +165,7 @@ func (r *initRun) run(ctx context.Context) error {
 		return usageError("%s has %s already, which init did not make; name a new folder", r.dir, name)
 	}
 
-	source, target, err := r.parse(r.getenv, r.out)
+	source, target, err := r.parseToStore(r.getenv, r.out)
 	if err != nil {
 		return err
 	}

@@ -59,6 +59,17 @@ func (a *serverFlags) parse(getenv func(string) string, out io.Writer) (source a
 	return source, target, nil
 }
 
+// parseToStore is parse for a command that writes the addresses into a folder. It refuses a password that cannot be stored there.
+func (a *serverFlags) parseToStore(getenv func(string) string, out io.Writer) (source address.MySQL, target address.Redis, err error) {
+	if source, target, err = a.parse(getenv, out); err != nil {
+		return source, target, err
+	}
+	if err := cmp.Or(setup.CheckPassword(target.Password), setup.CheckPassword(target.SentinelPassword)); err != nil {
+		return source, target, usageError("--redis: %w", err)
+	}
+	return source, target, nil
+}
+
 func parseSource(url string) (address.MySQL, error) {
 	source, err := mysql.ParseAddress(url)
 	switch {

@@ -100,13 +100,22 @@ func (a Addition) storeBeside(dir string, service bool) error {
 	return a.storeCopies(dir, service)
 }
 
+// CheckPassword refuses a password that a node would not read back from its file of passwords.
+func CheckPassword(password string) error {
+	if config.FitsPasswordsFile(password) {
+		return nil
+	}
+	return errors.New("the file " + config.PasswordsFile + " cannot hold a password with quotes around it, a space at an end or before #, " +
+		"or a line break; if those belong to the password, give Quiesce an account with another one, or write the configuration by hand")
+}
+
 // storePassword writes a password into the file of a folder, in place of any other with its name.
 func storePassword(dir, name, password string) error {
 	if password == "" {
 		return nil
 	}
-	if strings.ContainsAny(password, "\r\n") {
-		return errors.New("a password with a line break cannot be stored")
+	if err := CheckPassword(password); err != nil {
+		return err
 	}
 
 	path := filepath.Join(dir, config.PasswordsFile)

@@ -1,0 +1,67 @@
+package firstuse
+
+import (
+	"syscall"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
+)
+
+func TestZone_OfAFileAndAnAddressIsTheSameInEveryCommand(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.exec(`CREATE TABLE shop.events (id INT PRIMARY KEY, at DATETIME); INSERT INTO shop.events VALUES (1, '2026-01-01 12:00:00')`)
+	u.want(`quiesce-node init --yes --mysql "$M?serverTimezone=Asia/Shanghai" --redis "$R" --port `+freePort(t), 0)
+	node := u.start("quiesce-node --config quiesce-node/node.yaml", "ready=true")
+	u.withEnv("quiesce-node")
+	const local, utc = `{"id":1,"at":"2026-01-01T12:00:00+08:00"}`, `{"id":1,"at":"2026-01-01T12:00:00Z"}`
+
+	// A file without a zone means that of the address.
+	const table = "source: main\ntarget: cache\ntable: events\nprimary_key: [id]\nmode: write_through\nencoding: json\n" +
+		"columns: [{name: id}, {name: at, format: rfc3339}]\n"
+	u.Write(t, "local.yaml", table+"key: 'local:{id}'")
+	u.want("quiesce cache add local -f local.yaml", 0)
+	u.wantValue("local:1", local)
+	u.want(`quiesce reconciliation once --mysql "$M?serverTimezone=Asia/Shanghai" --redis "$R" -f local.yaml --confirm 10ms`, 0, "Asia/Shanghai")
+	u.want(`quiesce reconciliation once --mysql "$M?loc=Local" --redis "$R" -f local.yaml`, 64, "name the zone")
+	u.want("quiesce mapping apply local -f local.yaml && quiesce export", 0, "zone: Asia/Shanghai")
+	u.want("quiesce cache rm local --keys --yes", 0)
+
+	// A declared UTC lasts until the cache needs it.
+	u.want("quiesce cache add declared --table events && quiesce cache add declared --zone UTC --yes", 0)
+	u.want("quiesce cache add declared --typed --yes", 0)
+	u.wantValue("declared:1", utc)
+
+	// A cache that was stored without a zone goes on writing UTC when the address gets one.
+	moveTo := func(zone string) {
+		must(t, node.Signal(syscall.SIGTERM))
+		node.Wait(t, harness.ReadyWithin)
+		u.Must(t, `sed -i -E "s,timezone=[A-Za-z/]+,timezone=$1," quiesce-node/node.yaml`, zone)
+		node = u.start("quiesce-node --config quiesce-node/node.yaml", "ready=true")
+	}
+	moveTo("UTC")
+	u.Write(t, "former.yaml", table+"key: 'former:{id}'")
+	u.want("quiesce cache add former -f former.yaml", 0)
+	moveTo("Asia/Shanghai")
+	u.want("quiesce mapping apply former -f former.yaml", 0)
+	u.want("quiesce export > all.yaml && quiesce diff -f all.yaml", 0, "Nothing to change")
+	u.want("quiesce cache rm former --keys --yes && quiesce apply -f all.yaml --yes", 0)
+	u.wantValue("former:1", utc)
+}
+
+func TestInit_RefusesAPasswordThatItCannotStoreBeforeItCreatesAnything(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	for _, unfit := range []string{`ab #cd`, `"abc"`, `abc `} {
+		must(t, u.redis.Client.Do(t.Context(), "ACL", "SETUSER", "default", ">"+unfit).Err())
+		u.want(`QUIESCE_REDIS_PASSWORD='`+unfit+`' quiesce-node init made --yes --mysql "$M" --redis "$CACHE" --port `+freePort(t), 64, "cannot hold")
+	}
+
+	u.want("test -e made", 1)
+	if got := u.accounts(); got != 0 {
+		t.Errorf("MySQL has %d new accounts, want none", got)
+	}
+}
