@@ -27,7 +27,6 @@ func TestZone_OfAFileAndAnAddressIsTheSameInEveryCommand(t *testing.T) {
 	u.want(`quiesce reconciliation once --mysql "$M?serverTimezone=Asia/Shanghai" --redis "$R" -f local.yaml --confirm 10ms`, 0, "Asia/Shanghai")
 	u.want(`quiesce reconciliation once --mysql "$M?loc=Local" --redis "$R" -f local.yaml`, 64, "name the zone")
 	u.want("quiesce mapping apply local -f local.yaml && quiesce export", 0, "zone: Asia/Shanghai")
-	u.want("quiesce cache rm local --keys --yes", 0)
 
 	// A declared UTC lasts until the cache needs it.
 	u.want("quiesce cache add declared --table events && quiesce cache add declared --zone UTC --yes", 0)
@@ -47,7 +46,7 @@ func TestZone_OfAFileAndAnAddressIsTheSameInEveryCommand(t *testing.T) {
 	moveTo("Asia/Shanghai")
 	u.want("quiesce mapping apply former -f former.yaml", 0)
 	u.want("quiesce export > all.yaml && quiesce diff -f all.yaml", 0, "Nothing to change")
-	u.want("quiesce cache rm former --keys --yes && quiesce apply -f all.yaml --yes", 0)
+	u.want("quiesce cache rm former --keys --owns-prefix --yes && quiesce apply -f all.yaml --yes", 0)
 	u.wantValue("former:1", utc)
 }
 
