@@ -19,7 +19,7 @@ func TestZone_OfAFileAndAnAddressIsTheSameInEveryCommand(t *testing.T) {
 	const local, utc = `{"id":1,"at":"2026-01-01T12:00:00+08:00"}`, `{"id":1,"at":"2026-01-01T12:00:00Z"}`
 
 	// A file without a zone means that of the address.
-	const table = "source: main\ntarget: cache\ntable: events\nprimary_key: [id]\nmode: write_through\nencoding: json\n" +
+	const table = "source: main\ntarget: cache\ntable: events\nprimary_key: [id]\nmode: write_through\nencoding: json\nowns_prefix: true\n" +
 		"columns: [{name: id}, {name: at, format: rfc3339}]\n"
 	u.Write(t, "local.yaml", table+"key: 'local:{id}'")
 	u.want("quiesce cache add local -f local.yaml", 0)
@@ -46,7 +46,7 @@ func TestZone_OfAFileAndAnAddressIsTheSameInEveryCommand(t *testing.T) {
 	moveTo("Asia/Shanghai")
 	u.want("quiesce mapping apply former -f former.yaml", 0)
 	u.want("quiesce export > all.yaml && quiesce diff -f all.yaml", 0, "Nothing to change")
-	u.want("quiesce cache rm former --keys --owns-prefix --yes && quiesce apply -f all.yaml --yes", 0)
+	u.want("quiesce cache rm former --keys --yes && quiesce apply -f all.yaml --yes", 0)
 	u.wantValue("former:1", utc)
 }
 
