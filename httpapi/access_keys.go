@@ -32,14 +32,7 @@ func (v view) showsKeysOf(name string) bool {
 // because nothing then shows that its keys were harmless.
 func (v view) hasSecretKey(name string) bool {
 	cache, exists := v.Mapping(name)
-	spec := mapping.SpecOf(cache.Spec)
-	if !exists || !spec.HasSecretKey() { // it is faster without the columns, which only ever acquit a key
-		return !exists
-	}
-
-	var columns []mapping.Column
-	_ = json.Unmarshal(cache.Columns, &columns) // without them, the key stays secret
-	return spec.HasSecretKey(columns...)
+	return !exists || mapping.SpecOf(cache.Spec).HasStoredSecretKey(cache.Columns)
 }
 
 // rowShown returns the key of a row for a list of events or dead letters.

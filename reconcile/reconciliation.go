@@ -36,15 +36,16 @@ type reconciliation struct {
 
 	incidents *incident.Board // may be nil
 
-	mapping  *mapping.Mapping
-	declared mapping.Spec // of the whole mapping, also if only its readable part is compared
-	name     string       // of the mapping; with revision, a copy from logged that scan may read
-	revision uint64
-	index    uint64 // of the mapping's record; 0 before the mapping is compiled
-	part     mysql.Part
-	comparer *compare.Comparer // used only by judge
-	source   Source
-	target   Target
+	mapping      *mapping.Mapping
+	declared     mapping.Spec // of the whole mapping, also if only its readable part is compared
+	hasSecretKey bool
+	name         string // of the mapping; with revision, a copy from logged that scan may read
+	revision     uint64
+	index        uint64 // of the mapping's record; 0 before the mapping is compiled
+	part         mysql.Part
+	comparer     *compare.Comparer // used only by judge
+	source       Source
+	target       Target
 
 	hasTurn func() bool
 	limits  *serverLimits
@@ -190,7 +191,7 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 		return err
 	}
 	whole := p.mapping
-	p.declared = whole.Spec()
+	p.declared, p.hasSecretKey = whole.Spec(), whole.HasSecretKey()
 	if p.suspectsAll = suspectsAll(p.logged, record); !p.suspectsAll {
 		p.mapping = readablePart(p.mapping)
 	}

@@ -41,7 +41,7 @@ var (
 	plainName = regexp.MustCompile(`^(s?id|uuid|key|code|value|data|hash|digest|payload|options|seed)$`)
 
 	// knownPair matches a table and a column that are secret only together.
-	knownPair = regexp.MustCompile(`((channel|certificate) key|card (number|pan)|(device|snmp) community|sms(_log)? code` +
+	knownPair = regexp.MustCompile(`((channel|certificate) key|card (number|pan)|(device|snmp) community|(^sm|sms_log) code` +
 		`|session (sess(ion)?_?(id|data)|vars|content))$`)
 
 	numberName = regexp.MustCompile(`(code|pin|otp|cv[vc]|number|num|no)$`)

@@ -50,7 +50,7 @@ func TestIsColumn_ReadsAPlainNameWithItsTable(t *testing.T) {
 	t.Parallel()
 	for want, columns := range map[bool]string{
 		true: `channels.key tokens.key redemptions.key otp_totp_totpdevice.key authtoken_token.key devices.community snmp.community
-			jos_users.activation user_mfa.options secret.data two_factor.scratch_hash oauth2_codes.code system_sms_code.code sessions.id
+			jos_users.activation user_mfa.options secret.data two_factor.scratch_hash oauth2_codes.code system_sms_code.code sms.code sessions.id
 			credit_cards.number APIToken.Value OAuthCode.Code Session.ID APIKey.Key User.PasswordHash .Password`,
 		false: `settings.value settings.key countries.code currencies.code posts.data users.id polls.options invoices.number forums.community
 			token_transfers.hash token_types.code password_policies.value possessions.value presets.data error_codes.code

@@ -9,7 +9,6 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
-	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/reconcile"
 )
 
@@ -27,7 +26,7 @@ func TestOnceReport_TakesTheEstimateOfASampleAsItIs(t *testing.T) {
 	log.Must(t, fsm.PutMapping{Name: "m", Source: "s", Target: "c", Spec: []byte("{}")})
 	id := log.Must(t, fsm.StartReconciliation{Mapping: "m", ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun, SamplePPM: 100_000}}).Reconciliation.ID
 	log.Must(t, fsm.CheckpointReconciliation{ID: id, Cursor: `["1"]`, Estimate: 500})
-	if got := onceReport(log, &reconcile.Task{}, id, mapping.Spec{}).Reconciliation.Estimate; got != 500 {
+	if got := onceReport(log, &reconcile.Task{}, id, false).Reconciliation.Estimate; got != 500 {
 		t.Errorf("estimate %d, want 500", got)
 	}
 }

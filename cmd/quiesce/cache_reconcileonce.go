@@ -418,7 +418,7 @@ func (c *cli) runOnce(parent context.Context, p *onceServers, options fsm.Reconc
 	wake, stop := log.Watch("reconciliations", "")
 	defer stop()
 	for over := false; !over; {
-		report := onceReport(log, task, id, p.spec)
+		report := onceReport(log, task, id, p.spec.HasSecretKey(p.columns...))
 		if err = view.show(report.Reconciliation); err != nil || report.Reconciliation.State != api.ReconciliationRunning {
 			break
 		}
@@ -426,7 +426,7 @@ func (c *cli) runOnce(parent context.Context, p *onceServers, options fsm.Reconc
 	}
 	cancel()
 	err = errors.Join(err, group.Wait())
-	report := onceReport(log, task, id, p.spec)
+	report := onceReport(log, task, id, p.spec.HasSecretKey(p.columns...))
 	if err == nil && report.Reconciliation.State == api.ReconciliationRunning {
 		err = &exitError{exitNotInTime, errors.New("interrupted before all rows were compared")}
 	}
@@ -467,7 +467,7 @@ func (p *onceServers) begin(log *solo.Log, options fsm.ReconciliationOptions) (u
 }
 
 // onceReport returns the report of the one reconciliation.
-func onceReport(log *solo.Log, task *reconcile.Task, id uint64, spec mapping.Spec) reconciliationReport {
+func onceReport(log *solo.Log, task *reconcile.Task, id uint64, hasSecretKey bool) reconciliationReport {
 	var record fsm.Reconciliation
 	log.View(func(s *fsm.State) { record, _ = s.Reconciliation(id) })
 	shown := apiview.Reconciliation(record, log.Now())
@@ -478,11 +478,11 @@ func onceReport(log *solo.Log, task *reconcile.Task, id uint64, spec mapping.Spe
 	for _, g := range task.Progress() {
 		shown.Progress = &api.ReconciliationProgress{RowsPerSecond: g.RowsPerSecond, ETAMs: uint64(max(g.ETA, 0).Milliseconds()), Waiting: g.Waiting, Throttled: g.Throttled, Open: g.Open, ChunkRows: g.ChunkRows}
 	}
-	if spec.HasSecretKey() {
+	if hasSecretKey {
 		shown.Cursor = ""
 		for i, n := range shown.NotComparable {
 			shown.NotComparable[i] = api.NotComparable{Reason: n.Reason, Rows: n.Rows, PK: []string{}}
 		}
 	}
-	return reconciliationReport{Reconciliation: shown, Differences: apiview.Differences(record, spec.HasSecretKey())}
+	return reconciliationReport{Reconciliation: shown, Differences: apiview.Differences(record, hasSecretKey)}
 }

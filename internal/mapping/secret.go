@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -42,6 +43,17 @@ func (s Spec) HasSecretKey(columns ...Column) bool {
 		}
 		return secretname.IsColumn("", name) || slices.ContainsFunc(subjects, key.LooksSecret)
 	})
+}
+
+// HasStoredSecretKey is [Spec.HasSecretKey] for the columns as the state stores them.
+func (s Spec) HasStoredSecretKey(storedColumns []byte) bool {
+	if !s.HasSecretKey() { // it is faster without the columns, which only ever acquit a key
+		return false
+	}
+
+	var columns []Column
+	_ = json.Unmarshal(storedColumns, &columns) // without them, the key stays secret
+	return s.HasSecretKey(columns...)
 }
 
 // HasSecretKey is [Spec.HasSecretKey] for the mapping's table.

@@ -19,17 +19,18 @@ func IsUTC(name string) bool { return name == "" || name == "UTC" }
 
 // UsesZone reports whether a value that the mapping writes depends on its zone. columns describes the columns of all its tables.
 func (s Spec) UsesZone(columns []Column) bool {
-	isLocalTime := func(table, name string) bool {
+	isLocalTime := func(table, name, format string) bool {
 		return slices.ContainsFunc(columns, func(c Column) bool {
 			isOfTable := c.Table == table || (c.Table == "" && table == s.Table)
-			return isOfTable && strings.EqualFold(c.Name, name) && (c.Base() == "datetime" || c.Base() == "date")
+			isMoment := c.Base() == "datetime" || (c.Base() == "date" && format != FormatISO8601) // that format leaves a date as it is
+			return isOfTable && strings.EqualFold(c.Name, name) && isMoment
 		})
 	}
 	formats := func(table string, cached []ColumnSpec) bool {
-		return slices.ContainsFunc(cached, func(c ColumnSpec) bool { return c.Format != "" && isLocalTime(table, c.Name) })
+		return slices.ContainsFunc(cached, func(c ColumnSpec) bool { return c.Format != "" && isLocalTime(table, c.Name, c.Format) })
 	}
 
-	uses := formats(s.Table, s.Columns) || (s.Group != nil && isLocalTime(s.Table, s.Group.Score))
+	uses := formats(s.Table, s.Columns) || (s.Group != nil && isLocalTime(s.Table, s.Group.Score, ""))
 	for _, e := range s.Embed {
 		uses = uses || formats(e.Table, e.Columns)
 	}

@@ -48,3 +48,13 @@ func TestZone_MustMeanTheSameOnEveryMachine(t *testing.T) {
 		}
 	}
 }
+
+func TestZone_IsNotUsedByADateThatStaysADate(t *testing.T) {
+	t.Parallel()
+	for format, want := range map[string]bool{FormatISO8601: false, FormatRFC3339: true} {
+		spec := Spec{Table: "days", Mode: WriteThrough, Columns: []ColumnSpec{{Name: "day", Format: format}}}
+		if got := spec.UsesZone([]Column{NewColumn("day", "date", false)}); got != want {
+			t.Errorf("a date in %s uses the zone: %t, want %t", format, got, want)
+		}
+	}
+}

@@ -70,6 +70,7 @@ func TestSecrets_AppearOnlyWhereTheirKeyWasAskedFor(t *testing.T) {
 
 	s.run("quiesce cache rm sessions --keys --yes; quiesce cleanup ls -o json; quiesce audit -o json", "sessions")
 	s.hideKeysWithPlainNames()
+	s.showHarmlessTwins()
 	s.run("cat notices", "dead_letter", "awaiting_approval")
 	s.search("the node's log", node.Output())
 }
@@ -94,6 +95,17 @@ func (s searcher) hideKeysWithPlainNames() {
 	s.run("quiesce cache add lg --key 'lg:{user_id}:{token}'", "lg:{user_id}:{token}")
 	s.run("quiesce cache adopt; quiesce cache adopt -o json", "gates:{token}")
 	s.run("quiesce cache rm lg --keys --yes; quiesce cleanup ls -o json", "lg:*")
+}
+
+// showHarmlessTwins has tables whose names only resemble those with secret keys.
+func (s searcher) showHarmlessTwins() {
+	s.exec(`CREATE TABLE shop.gate_types (id INT PRIMARY KEY, label TEXT, width INT); INSERT INTO shop.gate_types VALUES (1, 'sliding gate', 30);
+		CREATE TABLE shop.user_sessions (id INT PRIMARY KEY, ip TEXT); INSERT INTO shop.user_sessions VALUES (1, 'here')`)
+	s.redis.Do("MSET", "gate:type:1", `{"id":1,"label":"sliding gate","width":30}`, "us:1", `{"id":1,"ip":"there"}`)
+	s.run(`quiesce cache survey --mysql "$M" --redis "$R"`, "gate:type:{id}")
+
+	s.Write(s.t, "serial.yaml", `{table: user_sessions, key: "us:{id}", primary_key: [id], mode: write_through, encoding: json, columns: [id, ip]}`)
+	s.run(`quiesce reconciliation once --mysql "$M" --redis "$R" -f serial.yaml`, "us:1", "there")
 }
 
 // surveyAndAdopt has an application fill Redis. One key of each table is stale, and one has no row.

@@ -285,7 +285,10 @@ func (p *proposer) tryUnindexed(ctx context.Context, t *table, indexed *proposal
 func (p *proposer) tryLookups(ctx context.Context, t *table, lookups [][]string) (best *proposal, err error) {
 	form := p.trial.form
 	mayShowSecret := form.keys == 1 && secret.InTemplate(form.name) // nothing shows which of its parts are fixed
-	hasWordForSecret := form.keys == 1 && letters(form.name[p.keyCounts.secretAt(form.name):]) != ""
+	isNoName := func(word string) bool {
+		return letters(word) != "" && !p.keyCounts.known[word] && !strings.Contains(strings.ToLower(t.name), word)
+	}
+	hasWordForSecret := form.keys == 1 && slices.ContainsFunc(wordsOf(form.name[p.keyCounts.secretAt(form.name):]), isNoName)
 	nameSuffices := !p.trial.byName && t.namedIn(form.name)
 	for _, columns := range lookups {
 		if hasWordForSecret && !t.hasSecretAmong(columns) { // the secret would be the fixed text of the template

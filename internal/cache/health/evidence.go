@@ -66,7 +66,7 @@ func (f *Facts) shownKey(key string) string {
 
 	isPrimary := len(f.Spec.KeyColumns) == 0 || slices.Equal(f.Spec.KeyColumns, f.Spec.PrimaryKey)
 	var fitting []string
-	mayShow := !f.Spec.HasSecretKey()
+	mayShow := !f.Spec.HasStoredSecretKey(f.Mapping.Columns)
 	for _, template := range f.Spec.Templates() {
 		prefix, _, _ := strings.Cut(template, "{")
 		if id, fits := strings.CutPrefix(key, prefix); fits {

@@ -70,7 +70,7 @@ func (f *Facts) describeRow(columns, values []string) string {
 	parts := make([]string, len(values))
 	for i, value := range values {
 		parts[i] = strconv.Quote(text.Clip(value, shownValueBytesMax))
-		if f.Spec.HasSecretKey() {
+		if f.Spec.HasStoredSecretKey(f.Mapping.Columns) {
 			parts[i] = text.Hidden
 		}
 		if len(columns) == len(values) {

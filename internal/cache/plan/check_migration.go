@@ -153,7 +153,7 @@ func (d *draft) whyNoValues() string {
 	switch {
 	case d.schemaOnly:
 		return "a value before and after is shown only to a token that may operate the cache"
-	case d.old.HasSecretKey() || d.spec.HasSecretKey():
+	case d.old.HasStoredSecretKey(d.record.Columns) || d.spec.HasSecretKey(columnsOf(d.table)...):
 		return "no value is shown, because the key looks secret"
 	case d.noRows:
 		return "--show-rows shows a value before and after"

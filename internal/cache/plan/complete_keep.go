@@ -58,7 +58,8 @@ func (d *draft) splitPatterns(written string) []string {
 			case len(item) > 1 && item[0] == '*':
 				return true
 			}
-			return fixed == "" && afterColumn != "" && strings.Contains(item, afterColumn) // eu:user:lock for {region}:user:{id}
+			hasWord := strings.ContainsFunc(afterColumn, unicode.IsLetter)
+			return fixed == "" && hasWord && strings.Contains(item, afterColumn) // eu:user:lock for {region}:user:{id}
 		})
 	}
 
