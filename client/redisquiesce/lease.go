@@ -43,7 +43,14 @@ func (j *job) run(ctx context.Context) {
 	}
 
 	for poll := 0; len(j.at(stepLease)) > 0 && leasing.Err() == nil; poll++ {
-		mayHaveArrived := j.poll(leasing, poll == 0)
+		// Only a lookup can judge a typed value, and its tokens may have changed since the caller's lookup.
+		first := j.tasks[0]
+		hasOldTokens := first.ofGetMany && len(first.tokens) > 0 && time.Since(first.calledAt) > batchTime
+		if first.isTyped() && (poll > 0 || hasOldTokens) {
+			j.lookAgain(leasing)
+		}
+
+		mayHaveArrived := j.lease(leasing, poll == 0)
 		if !j.loadAndStore(ctx) {
 			return
 		}
@@ -63,17 +70,6 @@ func (j *job) run(ctx context.Context) {
 		j.spendPatience(time.Since(j.began))
 	}
 	j.loadDirectly(ctx)
-}
-
-// poll looks for the missing values, and asks for their leases. It returns the result of lease.
-func (j *job) poll(ctx context.Context, isFirst bool) (mayHaveArrived bool) {
-	// Only a lookup can judge a typed value, and its tokens may have changed since the caller's lookup.
-	first := j.tasks[0]
-	hasOldTokens := first.ofGetMany && len(first.tokens) > 0 && time.Since(first.calledAt) > batchTime
-	if first.isTyped() && (!isFirst || hasOldTokens) {
-		j.lookAgain(ctx)
-	}
-	return j.lease(ctx, isFirst)
 }
 
 func requestsOf(tasks []*task) []request {
@@ -332,8 +328,7 @@ func (j *job) loadDirectly(ctx context.Context) {
 	}
 
 	if !c.hasSlot(ctx) && !c.bypasses(ctx) {
-		hasSlot := j.awaitSlot(ctx)
-		if hasSlot {
+		if j.awaitSlot(ctx) {
 			// The slots protect MySQL from more connections, and a transaction has its connection already. An abandoned load
 			// may never end.
 			free := sync.OnceFunc(func() { <-c.direct })
@@ -341,8 +336,7 @@ func (j *job) loadDirectly(ctx context.Context) {
 			defer context.AfterFunc(j.exclusive, free)()
 		}
 
-		tasks = j.at(stepLease, stepLoadDirectly)
-		if len(tasks) == 0 || (!hasSlot && ctx.Err() == nil) {
+		if tasks = j.at(stepLease, stepLoadDirectly); len(tasks) == 0 {
 			return
 		}
 		if j.outage = context.Cause(ctx); j.outage != nil {
@@ -359,27 +353,30 @@ func (j *job) loadDirectly(ctx context.Context) {
 	j.load(c.withPrimary(ctx, nil), tasks, &c.counts.direct)
 }
 
-// awaitSlot takes a slot of the direct loads, and reports whether it has. Meanwhile it goes on polling, because the other instance's value
-// may come first. It returns false when no task needs a slot any more, after the error of a load, and when the context ends.
+// awaitSlot takes a slot of the direct loads, and reports whether it has. Meanwhile it goes on looking in Redis, because the other
+// instance's value may come first. It gives up when no task needs a slot any more, or when the context ends.
 func (j *job) awaitSlot(ctx context.Context) bool {
-	for len(j.at(stepLease, stepLoadDirectly)) > 0 {
-		var nextPoll <-chan time.Time
-		if len(j.at(stepLease)) > 0 {
-			nextPoll = time.After(pollMax)
-		}
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
 
+	// The job keeps its place in the queue while it looks, and a slot ends a look that Redis does not answer.
+	hasSlot := make(chan bool, 1)
+	go func() {
+		defer stop()
 		select {
 		case j.cache.direct <- struct{}{}:
-			return true
-		case <-ctx.Done():
-			return false
-		case <-nextPoll:
+			hasSlot <- true
+		case <-waiting.Done():
+			hasSlot <- false
 		}
+	}()
 
-		j.poll(ctx, false)
-		if !j.loadAndStore(ctx) {
-			return false
-		}
+	mayLook := j.tasks[0].after == 0 // for FetchAfter, only the script for leases can judge the value
+	for mayLook && len(j.at(stepLease)) > 0 && pause(waiting, pollMax) == nil {
+		j.lookAgain(waiting)
 	}
-	return false
+	if len(j.at(stepLease, stepLoadDirectly)) == 0 {
+		stop()
+	}
+	return <-hasSlot
 }

@@ -158,3 +158,27 @@ func TestPatience_ReaderThatWaitsForASlotTakesTheOtherInstancesValue(t *testing.
 	numbers := newCounters(t, cache, s.prefix+"{id}", func(context.Context, int) (int64, error) { return 8, nil }, redisquiesce.MaxStale(0))
 	s.wantResult(s.beginGet(numbers), "7", "the reader without a slot")
 }
+
+func TestPatience_ReaderThatWaitsForASlotKeepsItsPlaceInTheQueue(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	cache := s.process(redisquiesce.DirectLoads(1), redisquiesce.WaitFor(10*time.Millisecond))
+
+	// A text that ends in a space is never cached, so these readers keep the queue longer than the pause between two polls.
+	slow, err := redisquiesce.NewTyped(cache, s.prefix+"slow:{name}", time.Hour, func(context.Context, string) (int, error) {
+		time.Sleep(100 * time.Millisecond)
+		return 0, nil
+	})
+	must(t, err)
+	for range 5 {
+		go func() {
+			for t.Context().Err() == nil {
+				_, _ = slow.Get(t.Context(), "a ")
+			}
+		}()
+	}
+
+	s.holdLease(getUnbounded)
+	numbers := newCounters(t, cache, s.prefix+"{id}", func(context.Context, int) (int64, error) { return 8, nil }, redisquiesce.MaxStale(0))
+	s.wantResult(s.beginGet(numbers), "8", "the reader in the queue")
+}
