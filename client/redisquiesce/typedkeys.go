@@ -1,50 +1,89 @@
 package redisquiesce
 
 import (
+	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/internal/keytemplate"
 )
 
-// keyTypesWithin is how long NewTyped waits for the types of the columns, if its keys depend on them.
-const keyTypesWithin = 2 * time.Second
+const (
+	// keyTypesWithin is how long NewTyped waits for the types of the columns, if its keys depend on them.
+	keyTypesWithin = 2 * time.Second
+
+	// keyTypesEvery is how often a Cache asks for these types again, because a migration may change them.
+	keyTypesEvery = 30 * time.Second
+)
+
+// learner takes the cluster's caches, and reports whether they include all that it needs.
+type learner func(caches []declaration) (isComplete bool)
 
 // learnKeys asks the cluster how it spells the cache's keys, and whether it removes them. Until the answer is there, a value depends
 // on every form of its id, which takes more keys.
 func (t *Typed[K, V]) learnKeys() {
 	templates := append([]*keytemplate.Template[K, V]{t.keys}, t.dependencies...)
-	answered := make(chan struct{})
-	markAnswered := sync.OnceFunc(func() { close(answered) })
-
-	var learn func(caches []declaration)
-	learn = func(caches []declaration) {
-		defer t.checkKeys(caches)
-		defer markAnswered()
-		t.cache.listingIsLate.Store(false)
-
-		// A service often starts before its keys are adopted. With DependsOn, its own keys may never be.
+	learn := func(caches []declaration) bool {
+		// With DependsOn, the cache's own keys need not be adopted.
 		declared := declaredTemplates(caches)
-		var isIncomplete bool
-		for i, template := range templates {
-			isOptional := i == 0 && len(t.dependencies) > 0
-			isDeclared := template.Learn(declared)
-			isIncomplete = isIncomplete || (template.NeedsTypes() && !isDeclared && !isOptional)
+		isComplete := t.keys.Learn(declared) || len(t.dependencies) > 0
+		for _, dependency := range t.dependencies {
+			isComplete = dependency.Learn(declared) && isComplete
 		}
-		if isIncomplete {
-			time.AfterFunc(askAgainAfter, func() { t.withDeclarations(learn) })
-		}
+		return isComplete
 	}
-	t.withDeclarations(learn)
 
-	if slices.ContainsFunc(templates, (*keytemplate.Template[K, V]).NeedsTypes) && !t.cache.listingIsLate.Load() {
+	answered := make(chan struct{})
+	t.withDeclarations(func(caches []declaration) {
+		learn(caches)
+		t.cache.listingIsLate.Store(false)
+		close(answered)
+		t.checkKeys(caches)
+	})
+	if !slices.ContainsFunc(templates, (*keytemplate.Template[K, V]).NeedsTypes) {
+		return
+	}
+
+	t.cache.keepLearning(learn)
+	if !t.cache.listingIsLate.Load() {
 		select {
 		case <-answered:
 		case <-time.After(keyTypesWithin):
 			t.cache.listingIsLate.Store(true)
 		}
 	}
+}
+
+// keepLearning passes the cluster's caches to a learner again and again. All learners of a Cache share one request.
+func (c *Cache) keepLearning(learn learner) {
+	c.mu.Lock()
+	c.learners = append(c.learners, learn)
+	isFirst := len(c.learners) == 1
+	c.mu.Unlock()
+	if !isFirst {
+		return
+	}
+
+	// The pauses are short at first, because a service often starts before its keys are adopted, or right after its migration.
+	c.inBackground(func(ctx context.Context) {
+		for wait := askAgainAfter; pause(ctx, wait) == nil; {
+			caches, err := listDeclarations(ctx, c.app.Client())
+			if err != nil { // the first request has logged a lasting cause
+				continue
+			}
+
+			c.mu.Lock()
+			learners := slices.Clone(c.learners)
+			c.mu.Unlock()
+
+			wait = min(2*wait, keyTypesEvery)
+			for _, learn := range learners {
+				if !learn(caches) {
+					wait = askAgainAfter
+				}
+			}
+		}
+	})
 }
 
 func declaredTemplates(caches []declaration) (all []keytemplate.Declared) {

@@ -3,6 +3,7 @@ package mapping
 import (
 	"bytes"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -128,7 +129,7 @@ func (s spelling) refuses(part string) string {
 	return ""
 }
 
-// fromUUID converts a UUID with dashes for a key column that stores it in another form. It returns any other text unchanged.
+// fromUUID converts a UUID with dashes for a binary key column. It returns any other text unchanged.
 func (m *Mapping) fromUUID(keyColumn int, text string) string {
 	if _, reason := canonicalUUID(text); len(text) != uuidBytes || reason != "" {
 		return text
@@ -141,10 +142,22 @@ func (m *Mapping) fromUUID(keyColumn int, text string) string {
 		}
 	}
 
-	c := &m.keyColumns[keyColumn]
-	holdsOnlyDigits := (c.class == keyBinary && c.Length == uuidDigits/2) || (c.class == keyText && c.Length == uuidDigits)
-	if holdsOnlyDigits {
+	if c := &m.keyColumns[keyColumn]; c.class == keyBinary && c.Length == uuidDigits/2 {
 		return strings.ReplaceAll(text, "-", "")
 	}
 	return text
+}
+
+// WithoutDashes returns the key of an event with only the digits of each UUID whose text column has no room for dashes.
+func (m *Mapping) WithoutDashes(key []json.RawMessage) []json.RawMessage {
+	for i, part := range key[:min(len(key), len(m.keyColumns))] {
+		if c := &m.keyColumns[i]; c.class != keyText || c.Length != uuidDigits {
+			continue
+		}
+		if _, reason := canonicalUUID(strings.Trim(string(part), `"`)); reason == "" {
+			key = slices.Clone(key)
+			key[i] = bytes.ReplaceAll(part, []byte("-"), nil)
+		}
+	}
+	return key
 }

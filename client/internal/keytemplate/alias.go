@@ -19,10 +19,20 @@ func (t *Template[K, V]) Aliases(key K) ([]string, bool) {
 	if !slices.ContainsFunc(t.parts, func(p part) bool { return p.isFreeText() || p.inKey.class == classBytes }) {
 		return nil, true
 	}
+
+	// The key of a list may have many ids, and their forms do not matter if only the keys of DependsOn are removed.
+	aliases, ok := t.aliases(key, true)
+	if !ok && t.isUndeclared.Load() {
+		return t.aliases(key, false)
+	}
+	return aliases, ok
+}
+
+func (t *Template[K, V]) aliases(key K, withFormsOfIDs bool) ([]string, bool) {
 	names := []string{t.prefix}
 	for i, p := range t.parts {
 		var spellings, longer []string
-		if p.inKey.class == classBytes {
+		if p.inKey.class == classBytes && withFormsOfIDs {
 			spellings = t.formsOf(i, p.inKey, reflect.ValueOf(key))
 		} else {
 			text, _ := t.spell(i, p.inKey, reflect.ValueOf(key))

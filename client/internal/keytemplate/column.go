@@ -73,6 +73,7 @@ func (t *Template[K, V]) Learn(caches []Declared) (isDeclared bool) {
 		}
 	}
 	t.columns.Store(&columns)
+	t.isUndeclared.Store(!isDeclared)
 	return isDeclared
 }
 
@@ -105,10 +106,11 @@ func (t *Template[K, V]) spell(index int, f field, whole reflect.Value) (string,
 		return "", false
 	}
 	text, ok := spell(v, t.parts[index].spelling)
-	return text, ok && !slices.ContainsFunc(t.columnsOf(index), func(c column) bool { return !c.prints(text) })
+	return text, ok && slices.ContainsFunc(t.columnsOf(index), func(c column) bool { return c.prints(text) })
 }
 
-// formsOf returns the distinct spellings of an id of bytes in all columns of a part. It returns none if one of them cannot hold the id.
+// formsOf returns the distinct spellings of an id of bytes in all columns of a part. A column that cannot hold the id adds none: it
+// may belong to another table with the same template.
 func (t *Template[K, V]) formsOf(index int, f field, whole reflect.Value) (all []string) {
 	v, ok := f.in(whole)
 	if !ok {
@@ -120,12 +122,8 @@ func (t *Template[K, V]) formsOf(index int, f field, whole reflect.Value) (all [
 	}
 
 	for _, c := range t.columnsOf(index) {
-		forms := slices.DeleteFunc(id.forms(c), func(form string) bool { return !isCertain(form) })
-		if len(forms) == 0 {
-			return nil
-		}
-		for _, form := range forms {
-			if !slices.Contains(all, form) {
+		for _, form := range id.forms(c) {
+			if isCertain(form) && !slices.Contains(all, form) {
 				all = append(all, form)
 			}
 		}

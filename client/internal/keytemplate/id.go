@@ -64,6 +64,8 @@ func (id byteID) forms(c column) []string {
 		return id.binaryForms(c)
 	case c.isText() && sendsText && len(sentText) <= c.length: // the loader passes the id as it is
 		return []string{sentText}
+	case c.isText() && sendsText: // it may do so as soon as a migration has widened the column, before the cluster names the new type
+		return append(fitting(id.textForms(), c), sentText)
 	case c.isText():
 		return fitting(id.textForms(), c)
 	case c.base == "":

@@ -19,6 +19,7 @@ func TestKey_SpellsAUUIDAsItsColumnsHaveIt(t *testing.T) {
 		{[]string{"varchar(36)"}, []string{dashed, digits}},
 		{[]string{"binary(16)", "varbinary(16)", "char(32)"}, []string{digits}},
 		{[]string{"binary(16)", "char(36)"}, []string{digits, dashed}},
+		{[]string{"bigint(20)", "char(36)"}, []string{dashed}},
 		{[]string{"char(22)"}, nil},
 	} {
 		template, err := New[uuid.UUID, struct{ ID uuid.UUID }]("user:{id}")
@@ -38,6 +39,22 @@ func TestKey_SpellsAUUIDAsItsColumnsHaveIt(t *testing.T) {
 		}
 		if got, want := strings.Join(got, " "), strings.Join(c.want, " "); strings.ReplaceAll(got, "user:", "") != want {
 			t.Errorf("%q: got the keys %q, want the ids %q", c.types, got, want)
+		}
+	}
+}
+
+func TestAliases_LeaveOutTooManyFormsOnlyIfNoCacheRemovesTheKeys(t *testing.T) {
+	t.Parallel()
+	const text = "list:{a}:{b}:{c}:{d}:{e}"
+	type key struct{ A, B, C, D, E uuid.UUID }
+	for declared, want := range map[string]bool{"any:lists": true, text: false} {
+		template, err := New[key, int](text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		template.Learn([]Declared{{Text: declared}})
+		if aliases, ok := template.Aliases(key{}); ok != want || len(aliases) > 0 {
+			t.Errorf("beside %s: got the aliases %q and %t, want none and %t", declared, aliases, ok, want)
 		}
 	}
 }

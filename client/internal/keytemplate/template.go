@@ -24,7 +24,8 @@ type Template[K, V any] struct {
 	prefix string
 	parts  []part
 
-	columns atomic.Pointer[[][]column] // for each part, the columns of the tables that remove the keys
+	columns      atomic.Pointer[[][]column] // for each part, the columns of the tables that remove the keys
+	isUndeclared atomic.Bool                // the cluster has no cache with these keys
 }
 
 // part is a column in braces, with the text that follows it.

@@ -190,6 +190,29 @@ func TestTyped_LearnsTheColumnOfKeysThatAreAdoptedAfterItsStart(t *testing.T) {
 	x.wantInvalidation("a UUID", read, true)
 }
 
+func TestTyped_AndEventsFollowAColumnThatGetsRoomForDashes(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	x, id := w.blog(nodes.Config()).newIDTable("widened", "VARCHAR(32)", ""), google.New()
+	nodes.Shell().Must(t, "quiesce cache adopt widened --way direct --key '"+x.template+"'")
+	x.exec("ALTER TABLE widened MODIFY id VARCHAR(64)")
+
+	read := counterOf(x, x.template, id, id)
+	read()
+	if _, isHit := read(); !isHit {
+		t.Fatal("the value is not cached")
+	}
+
+	x.exec("UPDATE widened SET n = 1")
+	_, err := x.app.Client().Enqueue(t.Context(), "widened", id)
+	must(t, err)
+	harness.Until(t, "the new value", func() bool {
+		n, _ := read()
+		return n == 1
+	})
+}
+
 func TestTyped_CachesAValueWithAnIDOfBytesUnderItsText(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

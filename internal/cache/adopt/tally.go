@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/util/secret"
@@ -156,7 +157,7 @@ func (x *tallier) count(ctx context.Context, tally *Tally, at int, key string) e
 	values, err := peek(ctx, x.target, []string{key})
 	switch {
 	case err != nil:
-	case forms.IsPlaceholder(values[0]):
+	case forms.IsPlaceholder(values[0]), orphan.IsToken(values[0]):
 		tally.placeholders++
 	default:
 		tally.rowless++

@@ -68,16 +68,23 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	}
 
 	// A row that could not have a key before its change has none in Redis either, unless an application has stored one.
-	oldKey, oldErr := m.canonical(rule, namedKey{"old_key", e.Old})
+	oldKey, oldErr := m.canonical(rule, namedKey{"old_key", rule.WithoutDashes(e.Old)})
 	if _, hadNoKey := errors.AsType[*mapping.UnkeyedError](oldErr); hadNoKey && !isAdoptedByTriggers(rule) {
 		oldErr = nil
 	}
-	newKey, newErr := m.canonical(rule, now)
+	undashed := rule.WithoutDashes(now.raw)
+	newKey, newErr := m.canonical(rule, namedKey{now.field, undashed})
 
 	// A malformed key discredits the whole event, whereas a row that has lost its key still needs its former key invalidated.
 	err = cmp.Or(oldErr, newErr)
 	if _, lostKey := errors.AsType[*mapping.UnkeyedError](err); err != nil && !lostKey && !rule.Loose() {
 		return nil, err
+	}
+
+	// A migration may just have made room for the dashes of a UUID, so the key as it was given counts too.
+	hadDashes := !slices.EqualFunc(undashed, now.raw, slices.Equal)
+	if hadDashes && (oldKey == "" || oldKey == newKey) {
+		oldKey, _ = m.canonical(rule, now) // newErr has its error
 	}
 
 	keys := slices.DeleteFunc(slices.Compact([]string{oldKey, newKey}), func(key string) bool { return key == "" })
