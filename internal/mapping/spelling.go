@@ -148,16 +148,22 @@ func (m *Mapping) fromUUID(keyColumn int, text string) string {
 	return text
 }
 
-// WithoutDashes returns the key of an event with only the digits of each UUID whose text column has no room for dashes.
-func (m *Mapping) WithoutDashes(key []json.RawMessage) []json.RawMessage {
+// WithoutDashes returns the key of an event with only the digits of each UUID whose text column has no room for dashes. It returns nil
+// if the key has no such UUID.
+func (m *Mapping) WithoutDashes(key []json.RawMessage) (changed []json.RawMessage) {
 	for i, part := range key[:min(len(key), len(m.keyColumns))] {
 		if c := &m.keyColumns[i]; c.class != keyText || c.Length != uuidDigits {
 			continue
 		}
-		if _, reason := canonicalUUID(strings.Trim(string(part), `"`)); reason == "" {
-			key = slices.Clone(key)
-			key[i] = bytes.ReplaceAll(part, []byte("-"), nil)
+
+		text := strings.Trim(string(part), `"`)
+		if _, reason := canonicalUUID(text); len(text) != uuidBytes || reason != "" {
+			continue
 		}
+		if changed == nil {
+			changed = slices.Clone(key)
+		}
+		changed[i] = bytes.ReplaceAll(part, []byte("-"), nil)
 	}
-	return key
+	return changed
 }

@@ -204,13 +204,16 @@ func TestTyped_AndEventsFollowAColumnThatGetsRoomForDashes(t *testing.T) {
 		t.Fatal("the value is not cached")
 	}
 
-	x.exec("UPDATE widened SET n = 1")
-	_, err := x.app.Client().Enqueue(t.Context(), "widened", id)
-	must(t, err)
-	harness.Until(t, "the new value", func() bool {
-		n, _ := read()
-		return n == 1
-	})
+	for i, change := range []client.Change{{PK: id}, {OldKey: id}, {OldKey: id, PK: google.New()}} {
+		x.exec("UPDATE widened SET n = n + 1")
+		change.Mapping = "widened"
+		_, err := x.app.Sync(nil).Enqueue(t.Context(), change)
+		must(t, err)
+		harness.Until(t, fmt.Sprint("the new value after ", change), func() bool {
+			n, _ := read()
+			return n == i+1
+		})
+	}
 }
 
 func TestTyped_CachesAValueWithAnIDOfBytesUnderItsText(t *testing.T) {

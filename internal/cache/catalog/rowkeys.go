@@ -68,12 +68,11 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	}
 
 	// A row that could not have a key before its change has none in Redis either, unless an application has stored one.
-	oldKey, oldErr := m.canonical(rule, namedKey{"old_key", rule.WithoutDashes(e.Old)})
+	oldKey, oldErr := m.canonical(rule, namedKey{"old_key", e.Old})
 	if _, hadNoKey := errors.AsType[*mapping.UnkeyedError](oldErr); hadNoKey && !isAdoptedByTriggers(rule) {
 		oldErr = nil
 	}
-	undashed := rule.WithoutDashes(now.raw)
-	newKey, newErr := m.canonical(rule, namedKey{now.field, undashed})
+	newKey, newErr := m.canonical(rule, now)
 
 	// A malformed key discredits the whole event, whereas a row that has lost its key still needs its former key invalidated.
 	err = cmp.Or(oldErr, newErr)
@@ -81,13 +80,19 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 		return nil, err
 	}
 
-	// A migration may just have made room for the dashes of a UUID, so the key as it was given counts too.
-	hadDashes := !slices.EqualFunc(undashed, now.raw, slices.Equal)
-	if hadDashes && (oldKey == "" || oldKey == newKey) {
-		oldKey, _ = m.canonical(rule, now) // newErr has its error
-	}
-
 	keys := slices.DeleteFunc(slices.Compact([]string{oldKey, newKey}), func(key string) bool { return key == "" })
+
+	// A UUID with dashes may mean the digits in a CHAR(32). The key as it was given still counts, because the application may have that in
+	// Redis, or the column may just have been widened. An event can name no more than two keys.
+	given := now
+	if newKey == "" {
+		given = namedKey{"old_key", e.Old}
+	}
+	if digits := rule.WithoutDashes(given.raw); len(keys) == 1 && digits != nil {
+		if key, _ := m.canonical(rule, namedKey{given.field, digits}); key != "" { // the given key had the same error
+			keys = append(keys, key)
+		}
+	}
 	return keys, err
 }
 
