@@ -133,7 +133,9 @@ func listMappings(v view, q *Named, p *page) api.Mappings {
 	v.Mappings(max(p.after, q.Prefix), func(m fsm.Mapping) bool {
 		take, further := p.named(m.Name, q.Prefix)
 		if take {
-			out.Mappings = append(out.Mappings, sized(p, mappingOf(v, m)))
+			listed := mappingOf(v, m)
+			listed.KeyTypes = keyTypesOf(m) // people pass a single mapping back as a file, where these do not belong
+			out.Mappings = append(out.Mappings, sized(p, listed))
 		}
 		return further
 	})
@@ -144,23 +146,30 @@ func listMappings(v view, q *Named, p *page) api.Mappings {
 func mappingOf(v view, m fsm.Mapping) api.Mapping {
 	out := api.Mapping{Name: m.Name, Revision: m.Revision, Spec: m.Spec, Pending: v.Pending(m.Name), Dead: v.Dead(m.Name), Index: m.Index, Changed: m.Changed,
 		File: m.File}
+	var columns []struct{ Name, Table string }
+	if m.Changed != "" && json.Unmarshal(m.Columns, &columns) == nil {
+		for _, c := range columns {
+			if c.Table == "" { // the others are embedded
+				out.FormerColumns = append(out.FormerColumns, c.Name)
+			}
+		}
+	}
+	return out
+}
+
+// keyTypesOf returns the type of each column that a mapping's keys are made of.
+func keyTypesOf(m fsm.Mapping) map[string]string {
 	var columns []struct{ Name, Table, Type string }
 	_ = json.Unmarshal(m.Columns, &columns) // a mapping has none until the leader has seen its table
 
 	keyColumns := mapping.SpecOf(m.Spec).UsedKeyColumns()
-	out.KeyTypes = map[string]string{}
+	types := map[string]string{}
 	for _, c := range columns {
-		if c.Table != "" { // it is embedded
-			continue
-		}
-		if m.Changed != "" {
-			out.FormerColumns = append(out.FormerColumns, c.Name)
-		}
-		if slices.Contains(keyColumns, c.Name) {
-			out.KeyTypes[c.Name] = c.Type
+		if c.Table == "" && slices.Contains(keyColumns, c.Name) {
+			types[c.Name] = c.Type
 		}
 	}
-	return out
+	return types
 }
 
 // checkKey returns the row and its keys in Redis. It checks for pending events afterwards, so that an event that is no

@@ -118,7 +118,7 @@ type Mapping struct {
 	File          string   `json:"file,omitempty" doc:"Name of the file that has declared it, with quiesce apply"`
 	FormerColumns []string `json:"former_columns,omitempty" doc:"With changed: the columns that the table had while the mapping fitted"`
 
-	KeyTypes map[string]string `json:"key_types,omitempty" doc:"MySQL's type of each column that the keys are made of, which decides how a key spells it"`
+	KeyTypes map[string]string `json:"key_types,omitempty" doc:"Only in a list: MySQL's type of each column that the keys are made of, which decides how a key spells it"`
 }
 
 // Mappings is a page of mappings.

@@ -23,6 +23,8 @@ type shownMapping struct {
 	Changed       string   `json:"changed"`
 	File          string   `json:"file"`
 	FormerColumns []string `json:"former_columns"`
+
+	KeyTypes map[string]string `json:"key_types"` // an entry of mapping ls has them
 }
 
 // DecodeSpec reads a specification, alone or as a part of the output of mapping show.
