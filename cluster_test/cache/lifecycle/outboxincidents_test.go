@@ -289,7 +289,7 @@ func followerWithoutOutbox(s *scene) (byHand func()) {
 		odd.Signal(syscall.SIGHUP)
 	}
 
-	reloadWith([]byte(strings.Replace(string(whole), s.dsn("quiesce_outbox"), "", 1)))
+	reloadWith([]byte(strings.Replace(string(whole), fmt.Sprintf(", outbox: {dsn: %q}", s.dsn("quiesce_outbox")), "", 1)))
 	s.awaitText("why", s.printing("why"), "The configuration of "+odd.ID+" lacks")
 	s.quiesce("source ls", 0, "is missing on "+odd.ID)
 

@@ -269,10 +269,8 @@ func TestTransaction_LoadOfAWaiterIsNotCanceledWhenTheOtherValueArrives(t *testi
 	stocks, err := redisquiesce.NewTyped(impatient, "stock:{id}", time.Hour, func(ctx context.Context, id int) (int, error) {
 		_, _ = readerOf(tx)(ctx, id)
 		close(waiterHasRead)
-		for impatient.Stats().Hits == 0 && ctx.Err() == nil {
-			time.Sleep(5 * time.Millisecond)
-		}
-		time.Sleep(20 * time.Millisecond) // a cancellation would come now
+		holder.Wait()
+		time.Sleep(200 * time.Millisecond) // a cancellation would come now
 		return readerOf(tx)(ctx, id)
 	}, redisquiesce.MaxStale(0), redisquiesce.CheckShare(0))
 	must(t, err)
