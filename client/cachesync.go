@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -91,6 +92,40 @@ func encodePart(v reflect.Value) (json.RawMessage, error) {
 		return nil, fmt.Errorf("%w: got %v; pass the text that the column has, or its bytes in hexadecimal", ErrPK, v)
 	}
 	return json.Marshal(text)
+}
+
+// withFormerIDsApart moves the old key of a change to a further change, if it has an id such as a UUID. An event names at most two keys,
+// and the leader needs both for one UUID where a column may store it with or without its dashes.
+func withFormerIDsApart(changes []Change) []Change {
+	all := changes
+	for i, c := range changes {
+		hasTwoKeys := c.OldKey != nil && (c.PK != nil || c.NewKey != nil)
+		if !hasTwoKeys || !slices.ContainsFunc([]any{c.PK, c.OldKey, c.NewKey}, hasID) {
+			continue
+		}
+
+		if len(all) == len(changes) { // the slice belongs to the caller
+			all = slices.Clone(changes)
+		}
+		all[i].OldKey = nil
+		all = append(all, Change{Mapping: c.Mapping, OldKey: c.OldKey})
+	}
+	return all
+}
+
+// hasID reports whether a key has a part that is neither a text nor a number, such as a UUID.
+func hasID(key any) bool {
+	v := reflect.Indirect(reflect.ValueOf(key))
+	if v.Kind() != reflect.Slice {
+		return v.Kind() == reflect.Array || v.Kind() == reflect.Struct
+	}
+
+	for i := range v.Len() {
+		if hasID(v.Index(i).Interface()) {
+			return true
+		}
+	}
+	return false
 }
 
 // enqueue sends events, which are accepted all or none. They share a request with the events of other callers.

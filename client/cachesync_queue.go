@@ -143,7 +143,7 @@ func (s *Sync) Enqueue(ctx context.Context, changes ...Change) ([]EventToken, er
 		}
 		return tokens, fmt.Errorf("enqueue %d events: %w: %w", len(events)-done, ErrKept, err)
 	}
-	return tokens, nil
+	return tokens[:len(changes)], nil
 }
 
 // EnqueueLater sends events in the background, and repeats them until they are accepted. Call it after the commit. It
@@ -159,7 +159,9 @@ func (s *Sync) EnqueueLater(changes ...Change) error {
 	return s.add(rows, false)
 }
 
+// dirtyRows returns a row for each change in their order, and after these a row for each former key that needs an event of its own.
 func dirtyRows(changes []Change) ([]*dirtyRow, error) {
+	changes = withFormerIDsApart(changes)
 	rows := make([]*dirtyRow, len(changes))
 	for i, c := range changes {
 		event, err := c.event()

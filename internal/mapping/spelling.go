@@ -129,9 +129,17 @@ func (s spelling) refuses(part string) string {
 	return ""
 }
 
+func isUUIDWithDashes(text string) bool {
+	if len(text) != uuidBytes {
+		return false
+	}
+	_, reason := canonicalUUID(text)
+	return reason == ""
+}
+
 // fromUUID converts a UUID with dashes for a binary key column. It returns any other text unchanged.
 func (m *Mapping) fromUUID(keyColumn int, text string) string {
-	if _, reason := canonicalUUID(text); len(text) != uuidBytes || reason != "" {
+	if !isUUIDWithDashes(text) {
 		return text
 	}
 
@@ -148,18 +156,17 @@ func (m *Mapping) fromUUID(keyColumn int, text string) string {
 	return text
 }
 
-// WithoutDashes returns the key of an event with only the digits of each UUID whose text column has no room for dashes. It returns nil
-// if the key has no such UUID.
+// WithoutDashes returns the key of an event with only the digits of each UUID whose text column may store it so. A CHAR(36) does not,
+// because it was made for the dashes. WithoutDashes returns nil if the key has no such UUID.
 func (m *Mapping) WithoutDashes(key []json.RawMessage) (changed []json.RawMessage) {
 	for i, part := range key[:min(len(key), len(m.keyColumns))] {
-		if c := &m.keyColumns[i]; c.class != keyText || c.Length != uuidDigits {
+		c := &m.keyColumns[i]
+		hasRoom := c.class == keyText && c.Length >= uuidDigits
+		isMadeForDashes := c.Base() == "char" && c.Length == uuidBytes
+		if !hasRoom || isMadeForDashes || !isUUIDWithDashes(strings.Trim(string(part), `"`)) {
 			continue
 		}
 
-		text := strings.Trim(string(part), `"`)
-		if _, reason := canonicalUUID(text); len(text) != uuidBytes || reason != "" {
-			continue
-		}
 		if changed == nil {
 			changed = slices.Clone(key)
 		}

@@ -82,13 +82,18 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 
 	keys := slices.DeleteFunc(slices.Compact([]string{oldKey, newKey}), func(key string) bool { return key == "" })
 
-	// A UUID with dashes may mean the digits in a CHAR(32). The key as it was given still counts, because the application may have that in
-	// Redis, or the column may just have been widened. An event can name no more than two keys.
+	// An event can name no more than two keys, and a trigger reports what the column has.
+	if isFromTrigger := rule.Spec().Way == mapping.WayTrigger && !m.forRequest; len(keys) != 1 || isFromTrigger {
+		return keys, err
+	}
+
+	// An application that reports a UUID may store only its digits. The key as it was given still counts, because the column may have
+	// either form, or may just have been widened.
 	given := now
 	if newKey == "" {
 		given = namedKey{"old_key", e.Old}
 	}
-	if digits := rule.WithoutDashes(given.raw); len(keys) == 1 && digits != nil {
+	if digits := rule.WithoutDashes(given.raw); digits != nil {
 		if key, _ := m.canonical(rule, namedKey{given.field, digits}); key != "" { // the given key had the same error
 			keys = append(keys, key)
 		}
