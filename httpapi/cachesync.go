@@ -134,7 +134,7 @@ func listMappings(v view, q *Named, p *page) api.Mappings {
 		take, further := p.named(m.Name, q.Prefix)
 		if take {
 			listed := mappingOf(v, m)
-			listed.KeyTypes = keyTypesOf(m) // people pass a single mapping back as a file, where these do not belong
+			listed.KeyTypes = mapping.SpecOf(m.Spec).KeyTypes(m.Columns) // people pass a single mapping back as a file, where these do not belong
 			out.Mappings = append(out.Mappings, sized(p, listed))
 		}
 		return further
@@ -155,21 +155,6 @@ func mappingOf(v view, m fsm.Mapping) api.Mapping {
 		}
 	}
 	return out
-}
-
-// keyTypesOf returns the type of each column that a mapping's keys are made of.
-func keyTypesOf(m fsm.Mapping) map[string]string {
-	var columns []struct{ Name, Table, Type string }
-	_ = json.Unmarshal(m.Columns, &columns) // a mapping has none until the leader has seen its table
-
-	keyColumns := mapping.SpecOf(m.Spec).UsedKeyColumns()
-	types := map[string]string{}
-	for _, c := range columns {
-		if c.Table == "" && slices.Contains(keyColumns, c.Name) {
-			types[c.Name] = c.Type
-		}
-	}
-	return types
 }
 
 // checkKey returns the row and its keys in Redis. It checks for pending events afterwards, so that an event that is no

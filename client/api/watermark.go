@@ -30,6 +30,9 @@ type Watermark struct {
 	// Only an adopted cache has the following fields of its [MappingSpec].
 	Keys        []string `json:"keys,omitempty"`
 	GuardPrefix string   `json:"guard_prefix,omitempty"`
+
+	// KeyTypes is [Mapping.KeyTypes] of an adopted cache. A reader that trusts the watermark must spell its keys for these types.
+	KeyTypes map[string]string `json:"key_types,omitempty"`
 }
 
 // WatermarkSource identifies the cluster whose watermarks a reader should use.

@@ -84,7 +84,6 @@ type Cache struct {
 	extra         extraLoads
 	asked         askedKeys
 	listing       sync.Mutex  // held while the cluster is asked for its caches
-	learners      []learner   // guarded by mu
 	listingIsLate atomic.Bool // NewTyped has waited for the cluster in vain, and does not wait again until it responds
 
 	life   context.Context

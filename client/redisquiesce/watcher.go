@@ -26,17 +26,18 @@ const (
 	firstAnswerWithin = 100 * time.Millisecond
 )
 
-// watcher reads the watermarks in the background, and keeps the bounds of one Cache up to date. It starts with the first bound, and
-// ends when the Cache, its client or its instance is closed.
+// watcher reads the watermarks in the background, and keeps the bounds of one Cache up to date. It starts with the first bound or
+// learner, and ends when the Cache, its client or its instance is closed.
 type watcher struct {
 	cache *Cache
 	start sync.Once
 	ready context.Context // ends after the first read, or when that is overdue
 
-	mu     sync.Mutex
-	bounds []*bound
-	source *api.WatermarkSource // nil until the cluster has answered
-	last   *snapshot            // nil before the first read
+	mu       sync.Mutex
+	bounds   []*bound
+	learners []learner
+	source   *api.WatermarkSource // nil until the cluster has answered
+	last     *snapshot            // nil before the first read
 }
 
 // add returns an equal bound that is watched already, or else begins to watch the given bound.
@@ -50,6 +51,14 @@ func (w *watcher) add(b *bound) *bound {
 	w.bounds = append(w.bounds, b)
 	w.judge(b)
 	return b
+}
+
+// teach passes the watermarks to a learner after each read.
+func (w *watcher) teach(learn learner) {
+	w.start.Do(w.begin)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.learners = append(w.learners, learn)
 }
 
 func (w *watcher) begin() {
@@ -135,7 +144,13 @@ func (w *watcher) judge(bounds ...*bound) {
 	if w.last == nil {
 		return
 	}
+
+	// The keys must have their new form before a bound trusts a watermark from after a migration.
 	covers := w.covers()
+	for _, learn := range w.learners {
+		learn(covers)
+	}
+
 	for _, b := range bounds {
 		v := b.freshnessOf(covers, w.last.clock)
 		if w.last.err != nil {

@@ -2,6 +2,7 @@ package mapping
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -175,6 +176,21 @@ func (s Spec) UsedKeyColumns() []string {
 		}
 	}
 	return nil
+}
+
+// KeyTypes returns the type of each column that the keys are made of. It takes the columns that are stored with the specification.
+func (s Spec) KeyTypes(storedColumns []byte) map[string]string {
+	var columns []struct{ Name, Table, Type string }
+	_ = json.Unmarshal(storedColumns, &columns) // a mapping has none until the leader has seen its table
+
+	keyColumns := s.UsedKeyColumns()
+	types := map[string]string{}
+	for _, c := range columns {
+		if c.Table == "" && slices.Contains(keyColumns, c.Name) {
+			types[c.Name] = c.Type
+		}
+	}
+	return types
 }
 
 // HasTableKeys reports whether the mapping has keys that no row names: those under a prefix, or of a template without a column.

@@ -14,7 +14,7 @@ type Declared struct {
 	Types map[string]string
 }
 
-// column is what is known about the column behind a part of a template.
+// column describes the column behind a part of a template.
 type column struct {
 	spelling      string
 	base          string // such as char; empty if the cluster has not named the type
@@ -50,9 +50,9 @@ func (c column) prints(text string) bool {
 	return true
 }
 
-// Learn takes the types of the template's columns from the caches that remove its keys. It reports whether there is such a cache.
-func (t *Template[K, V]) Learn(caches []Declared) (isDeclared bool) {
-	pattern := Pattern(t.text)
+// Learn takes the types of the template's columns from the caches that remove its keys.
+func (t *Template[K, V]) Learn(caches []Declared) {
+	pattern, isDeclared := Pattern(t.text), false
 	columns := make([][]column, len(t.parts))
 	for _, cache := range caches {
 		theirs := Template[any, any]{text: cache.Text}
@@ -74,8 +74,10 @@ func (t *Template[K, V]) Learn(caches []Declared) (isDeclared bool) {
 	}
 	t.columns.Store(&columns)
 	t.isUndeclared.Store(!isDeclared)
-	return isDeclared
 }
+
+// Text returns the template as it was written.
+func (t *Template[K, V]) Text() string { return t.text }
 
 // NeedsTypes reports whether the key or the value has an id whose spelling depends on its column. See [Template.Learn].
 func (t *Template[K, V]) NeedsTypes() bool {

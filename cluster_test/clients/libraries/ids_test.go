@@ -249,27 +249,73 @@ func TestEnqueueTx_InvalidatesTheKeyOfAUUID(t *testing.T) {
 	for x, stored := range map[idTable]any{
 		b.newIDTable("texts", "CHAR(36)", ""):                  id.String(),
 		b.newIDTable("digits", "CHAR(32)", ""):                 hex.EncodeToString(id[:]),
+		b.newIDTable("roomy_texts", "VARCHAR(191)", ""):        id.String(),
+		b.newIDTable("roomy_digits", "VARCHAR(36)", ""):        hex.EncodeToString(id[:]),
 		b.newIDTable("bytes", "BINARY(16)", ""):                id[:],
 		b.newIDTable("swapped", "BINARY(16)", ":uuid_swapped"): slices.Concat(id[6:8], id[4:6], id[:4], id[8:]),
 		b.newIDTable("binary_texts", "VARBINARY(36)", ":text"): id.String(),
 	} {
 		nodes.Shell().Must(t, "quiesce cache adopt "+x.name+" --way outbox --key '"+x.template+"'")
 		read := counterOf(x, x.template, id, stored)
-		read()
-		if _, isHit := read(); !isHit {
-			t.Fatalf("%s is not cached", x.template)
-		}
+		for i, change := range []client.Change{{PK: id}, {OldKey: id, PK: uuid.New()}, {OldKey: uuid.New(), PK: id}} {
+			read()
+			if _, isHit := read(); !isHit {
+				t.Fatalf("%s is not cached", x.template)
+			}
 
-		tx, err := w.db.Begin()
-		must(t, err)
-		_, err = tx.Exec("UPDATE " + x.name + " SET n = 1")
-		must(t, err)
-		_, err = b.app.EnqueueTx(t.Context(), tx, "main", client.Change{Mapping: x.name, PK: id})
-		must(t, errors.Join(err, tx.Commit()))
+			tx, err := w.db.Begin()
+			must(t, err)
+			_, err = tx.Exec("UPDATE " + x.name + " SET n = n + 1")
+			must(t, err)
+			change.Mapping = x.name
+			_, err = b.app.EnqueueTx(t.Context(), tx, "main", change)
+			must(t, errors.Join(err, tx.Commit()))
 
-		b.barrier()
-		if n, _ := read(); n != 1 {
-			t.Errorf("%s has the value %d after the event, want 1", x.template, n)
+			b.barrier()
+			if n, _ := read(); n != i+1 {
+				t.Errorf("%s has the value %d after the event %v, want %d", x.template, n, change, i+1)
+			}
 		}
 	}
+}
+
+func TestTyped_IsNotStaleAfterAMigrationThatGivesIDsAnotherForm(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	nodes := w.startNodes(1)
+	x, id := w.blog(nodes.Config()).newIDTable("migrated", "CHAR(36)", ""), uuid.New()
+	adopt := "quiesce cache adopt migrated --key '" + x.template + "'"
+	nodes.Shell().Must(t, adopt)
+	x.exec("INSERT INTO migrated (id) VALUES (?)", id.String())
+
+	const maxStale = time.Second
+	counters, err := redisquiesce.NewTyped(x.cache, x.template, time.Hour, func(context.Context, uuid.UUID) (int, error) {
+		return x.number("SELECT n FROM migrated"), nil
+	}, redisquiesce.CheckShare(0), redisquiesce.MaxStale(maxStale))
+	must(t, err)
+	read := func() (n int, isHit bool) {
+		hits := x.cache.Stats().Hits
+		n, err := counters.Get(t.Context(), id)
+		must(t, err)
+		return n, x.cache.Stats().Hits > hits
+	}
+
+	x.exec("UPDATE migrated SET id = REPLACE(id, '-', '')")
+	x.exec("ALTER TABLE migrated MODIFY id CHAR(32)")
+	nodes.Shell().Must(t, adopt+" --yes")
+
+	// The bound is the subject, so each read comes just after it.
+	for want := 1; want <= 3; want++ {
+		x.barrier()
+		read()
+		x.exec("UPDATE migrated SET n = n + 1")
+		time.Sleep(maxStale + 100*time.Millisecond)
+		if n, _ := read(); n != want {
+			t.Fatalf("the value is %d after MaxStale, want %d", n, want)
+		}
+	}
+	harness.Until(t, "a hit", func() bool {
+		_, isHit := read()
+		return isHit
+	})
 }

@@ -32,6 +32,7 @@ func (p regularProbe) hasRead(f *Facts, of *mark) (read, stuck bool) {
 type barriers struct {
 	revision  uint64
 	spec      mapping.Spec
+	keyTypes  map[string]string
 	since     time.Time // when this leader began to follow it
 	delivered time.Time // of the last barrier that passed
 	current   time.Time // of the last barrier that passed while no key was wrong or awaited room

@@ -14,6 +14,7 @@ type Freshness struct {
 	Cache    string
 	Revision uint64
 	Spec     mapping.Spec
+	KeyTypes map[string]string
 	AsOf     time.Time // zero if its watermark must stand still
 }
 
@@ -47,7 +48,7 @@ func (t *Task) freshness(v view) map[string][]Freshness {
 	byTarget := map[string][]Freshness{}
 	v.Mappings("", func(m fsm.Mapping) bool {
 		all := t.barriersOf(m)
-		cache := Freshness{Cache: m.Name, Revision: m.Revision, Spec: all.spec, AsOf: all.current}
+		cache := Freshness{Cache: m.Name, Revision: m.Revision, Spec: all.spec, KeyTypes: all.keyTypes, AsOf: all.current}
 		caches := byTarget[m.Target]
 		if !all.idle {
 			caches = append(caches, cache)
@@ -76,5 +77,6 @@ func (f Freshness) Watermark(stored api.Watermark, asOfMs, nowMs int64) api.Wate
 	}
 	next.Keys = f.Spec.Templates()
 	next.GuardPrefix = f.Spec.GuardPrefix
+	next.KeyTypes = f.KeyTypes
 	return next
 }
