@@ -62,41 +62,8 @@ func (c *Class) Handler(next http.Handler) http.Handler {
 			status = http.StatusOK
 			return
 		}
-		seen := &statusWriter{ResponseWriter: w}
-		next.ServeHTTP(seen, admitted)
+		watched, seen := watchStatus(w)
+		next.ServeHTTP(watched, admitted)
 		status = seen.answered()
 	})
-}
-
-// statusWriter records the status. http.NewResponseController reaches all other abilities of the writer.
-type statusWriter struct {
-	http.ResponseWriter
-	status int
-}
-
-func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
-
-func (w *statusWriter) answered() int {
-	if w.status == 0 {
-		return http.StatusOK
-	}
-	return w.status
-}
-
-func (w *statusWriter) WriteHeader(status int) {
-	if w.status == 0 && status >= http.StatusOK || status == http.StatusSwitchingProtocols {
-		w.status = status
-	}
-	w.ResponseWriter.WriteHeader(status)
-}
-
-func (w *statusWriter) Write(b []byte) (int, error) {
-	w.status = w.answered()
-	return w.ResponseWriter.Write(b)
-}
-
-// Flush is defined because much code asserts http.Flusher.
-func (w *statusWriter) Flush() {
-	w.status = w.answered()
-	_ = http.NewResponseController(w.ResponseWriter).Flush() // ignores errors, as http.Flusher does
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -37,6 +38,7 @@ type gate struct {
 	drains    atomic.Uint64 // number of drains that have begun
 	late      atomic.Uint64 // requests refused because the instance stops
 	writes    atomic.Uint64 // requests refused because the service is read-only
+	answers   answers
 	visits    visits
 	reads     reads
 	classes   classes
@@ -44,7 +46,7 @@ type gate struct {
 }
 
 func newGate() *gate {
-	g := &gate{changed: make(chan struct{}, 1)}
+	g := &gate{changed: make(chan struct{}, 1), answers: answers{began: time.Now()}}
 	g.hard.Store(newEnding())
 	return g
 }
@@ -129,7 +131,8 @@ func (a *App) admit(w http.ResponseWriter, r *http.Request, route Route, router 
 		turnedAwayFor(err).write(w)
 		return nil, nil, false
 	}
-	v := &visit{method: r.Method, host: r.Host, path: r.URL.Path, pattern: route.Pattern, router: router, writes: writes}
+	v := &visit{method: r.Method, host: r.Host, path: r.URL.Path, pattern: route.Pattern, router: router, writes: writes,
+		outer: visitOf(r.Context())}
 	if r.ProtoMajor == 1 { // requests of HTTP/2 share a connection
 		v.conn, _ = r.Context().Value(connKey{}).(net.Conn)
 	}
@@ -229,7 +232,7 @@ func (f turnedAway) write(w http.ResponseWriter) {
 // Handler counts the requests to next while they run, except /healthz, /readyz and /metrics. When the instance stops,
 // answers first carry "Connection: close"; then new requests get 503 with Retry-After. While the service is read-only,
 // requests that write get the same: see [App.Reads]. The log names unfinished requests by path, or by pattern if next
-// is an [http.ServeMux].
+// is an [http.ServeMux]. It also counts the answers with a server error, see [App.CountAnswer].
 func (a *App) Handler(next http.Handler) http.Handler {
 	router, _ := next.(*http.ServeMux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -238,14 +241,20 @@ func (a *App) Handler(next http.Handler) http.Handler {
 			return
 		}
 		defer leave()
-		next.ServeHTTP(w, admitted)
+
+		failed := true // unless the handler returns
+		defer func() { a.CountAnswer(admitted.Context(), r.RemoteAddr, failed) }()
+		watched, seen := watchStatus(w)
+		next.ServeHTTP(watched, admitted)
+		failed = seen.answered() >= http.StatusInternalServerError
 	})
 }
 
 // Liveness returns a handler that answers 200 as long as the process works, also during a drain. A platform that killed
 // a draining instance would end its requests.
 func (a *App) Liveness() http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		leaveUncounted(r.Context())
 		w.WriteHeader(http.StatusOK)
 	})
 }
@@ -253,7 +262,8 @@ func (a *App) Liveness() http.Handler {
 // Readiness returns a handler that answers 200 from [App.Ready] until a drain begins, unless the instance is paused or
 // fails its [ReadyCheck]. It does not depend on the cluster, because the instance also serves without one.
 func (a *App) Readiness() http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		leaveUncounted(r.Context())
 		if a.serving() {
 			w.WriteHeader(http.StatusOK)
 			return

@@ -147,6 +147,7 @@ func (m *member) keepalive(ctx context.Context) (next time.Duration, err error) 
 	if !p.failed && len(m.wake) == 0 {
 		wait = jittered(l.ttl / parkPerTTL)
 	}
+	wait = m.addReport(&body, wait)
 	body.WaitMs = millis(wait)
 	var got api.InstanceLease
 	ask := m.app.client.keepaliveCall(path, l.ttl, body, &got)
@@ -154,12 +155,13 @@ func (m *member) keepalive(ctx context.Context) (next time.Duration, err error) 
 		ask.parks, ask.retryFor = wait, 1 // another attempt must be answered at once
 	}
 	rep, err := m.app.client.do(ctx, ask)
+	if err != nil && errors.Is(context.Cause(ctx), errNudged) {
+		p.failed = false
+		return 0, nil
+	}
+	m.noteReport(body.Answered, got)
 	if err != nil {
 		p.failed = true
-		if errors.Is(context.Cause(ctx), errNudged) {
-			p.failed = false
-			return 0, nil
-		}
 		if wait > 0 && !saysFenced(err) {
 			return 0, nil // the next keepalive reports the failure, if there still is one
 		}

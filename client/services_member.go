@@ -19,14 +19,15 @@ const forcedMargin = time.Second
 
 // member has the instance's registration and lease at the cluster, and the state of its reports.
 type member struct {
-	app     *App
-	wake    chan struct{} // holds one
-	keys    int           // idempotency keys that registrations have used up; this field and the next are used by join and then by run, never concurrently
-	asked   time.Time     // time of the first attempt with the present idempotency key
-	parking parking       // used by run
-	systemd sync.Once     // for the report that the instance is ready
-	wanted  time.Time     // when it was last logged that another process wants the name
-	unheard time.Time     // when it was last logged that Quiesce cannot be reached; zero while it can
+	app       *App
+	wake      chan struct{} // holds one
+	keys      int           // idempotency keys that registrations have used up; this field and the next are used by join and then by run, never concurrently
+	asked     time.Time     // time of the first attempt with the present idempotency key
+	parking   parking       // used by run
+	reporting reporting     // used by run
+	systemd   sync.Once     // for the report that the instance is ready
+	wanted    time.Time     // when it was last logged that another process wants the name
+	unheard   time.Time     // when it was last logged that Quiesce cannot be reached; zero while it can
 
 	mustAskFate   bool      // used by run: the incarnation has ended, and it is not known why
 	toldFailing   string    // used by run: the result of the ready check that the cluster has

@@ -22,7 +22,8 @@ import (
 //
 // Figures of [App.Counter], of classes and of databases are quiesce_app_counter, by name.
 func (a *App) Metrics() http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		leaveUncounted(r.Context())
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 		_, _ = w.Write(a.metrics()) // the client may have left; there is nobody to inform
 	})
@@ -49,6 +50,9 @@ func (a *App) metrics() []byte {
 	}
 	m.single("drains_total", "counter", "Drains that have begun, those that were undone included.", a.gate.drains.Load())
 	m.single("requests_in_flight", "gauge", "Requests and calls under way.", take("in_flight"))
+	answered := a.gate.answers.totals()
+	m.single("requests_answered_total", "counter", "Requests and calls that were answered, without refusals and those whose caller had gone.", answered.Requests)
+	m.single("requests_failed_total", "counter", "Answered requests and calls that got a server error.", answered.Errors)
 	m.family("requests_refused_total", "counter", "Requests and calls that were refused, by reason.")
 	m.sample(a.gate.late.Load(), "reason", string(api.CodeDraining))
 	m.sample(a.gate.writes.Load(), "reason", string(refusedReadOnly.code))

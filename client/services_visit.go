@@ -35,6 +35,8 @@ type visit struct {
 	writes             bool
 	class              atomic.Pointer[Class] // the innermost class
 	refused            atomic.Bool           // by a class
+	isUncounted        atomic.Bool           // its answer: it is a probe, or an inner gate has counted it
+	outer              *visit                // of a gate that the request has passed before, or nil
 	endless            atomic.Bool           // a stream: it does not end by itself, and its client reconnects
 	unawaited          atomic.Bool           // it may have committed something since its last barrier
 	upgraded           bool                  // to another protocol, such as WebSocket

@@ -26,7 +26,7 @@ var layers = [][]string{
 	{"cmd", "quiescetest"},
 	{"internal/node"},
 	{"httpapi", "outbox", "reconcile", "internal/page", "internal/alert"},
-	{"internal/cache", "internal/reaper"},
+	{"internal/cache", "internal/reaper", "internal/errorrate"},
 	{"internal/backend", "internal/cluster"},
 	{"fsm", "transport", "internal/mapping", "internal/explain", "internal/agent", "reconcile/bound", "reconcile/schedule"},
 	{"internal/util", "examples"},

@@ -82,3 +82,12 @@ func (c AskForApproval) reduced() Command {
 	c.Listed = nil
 	return c
 }
+
+func (c NewRollout) level() int { return levelIf(c.JudgeErrors) }
+
+func (c NewRollout) reduced() Command {
+	c.JudgeErrors = false
+	return c
+}
+
+func (c CancelRollout) level() int { return levelIf(c.ForErrors) }

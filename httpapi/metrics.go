@@ -106,6 +106,7 @@ var (
 	descForced   = prometheus.NewDesc("quiesce_instances_forced_total", "Instances whose drain passed its deadline.", []string{"service"}, nil)
 	descCrashed  = prometheus.NewDesc("quiesce_instances_crashed_total", "Instances that ended although nobody had asked them to stop.", []string{"service"}, nil)
 	descLost     = prometheus.NewDesc("quiesce_instances_lost_total", "Instances whose lease expired before they had left.", []string{"service"}, nil)
+	descOutage   = prometheus.NewDesc("quiesce_service_outage", "1 while a service has answered most requests with a server error for a minute.", []string{"service"}, nil)
 	descLoop     = prometheus.NewDesc("quiesce_service_crash_loop", "1 while the instances of a service die again and again.", []string{"service"}, nil)
 	descPlaces   = prometheus.NewDesc("quiesce_service_instances", "Instances as the budget counts them.", []string{"service", "as"}, nil)
 	descMissing  = prometheus.NewDesc("quiesce_service_instances_missing", "Expected instances that are not available. With min_available and without replicas, only those below that number.", []string{"service"}, nil)
@@ -122,7 +123,7 @@ var countedTables = [...]string{"nodes", "sessions", "locks", "tickets", "stored
 type stateCollector struct{ s *Server }
 
 func (c stateCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range append([]*prometheus.Desc{descTerm, descIndex, descToken, descRows, descLag, descWindow, descLeader, descInFlight, descConns, descConnsMax, descSize, descBreaker, descEvents, descEventLag, descNeed, descOutcomes, descGrants, descOver, descForced, descCrashed, descLost, descLoop, descPlaces, descMissing}, reconciliationDescs...) {
+	for _, d := range append([]*prometheus.Desc{descTerm, descIndex, descToken, descRows, descLag, descWindow, descLeader, descInFlight, descConns, descConnsMax, descSize, descBreaker, descEvents, descEventLag, descNeed, descOutcomes, descGrants, descOver, descForced, descCrashed, descLost, descLoop, descOutage, descPlaces, descMissing}, reconciliationDescs...) {
 		out <- d
 	}
 }
@@ -210,6 +211,11 @@ func (c stateCollector) collectServices(out chan<- prometheus.Metric) {
 				looping = 1
 			}
 			add(descLoop, prometheus.GaugeValue, looping, x.Name)
+			failing := 0.0
+			if v.errors.Outage(x.Name, v.now) != nil {
+				failing = 1
+			}
+			add(descOutage, prometheus.GaugeValue, failing, x.Name)
 			add(descMissing, prometheus.GaugeValue, float64(missing(x, o)), x.Name)
 			for as, n := range map[string]int{"expected": o.Expected, "available": o.Available, "unavailable": o.Unavailable, "queued": o.Queued} {
 				add(descPlaces, prometheus.GaugeValue, float64(n), x.Name, as)

@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
+	"github.com/quiescehq/quiesce/internal/errorrate"
 )
 
 // view is the state for one read, with the present cluster time. The state's own time only advances with entries.
@@ -22,6 +23,8 @@ type view struct {
 	*fsm.State
 	now uint64
 	who caller // who will see the result; the zero value may see no key
+
+	errors *errorrate.Ledger
 }
 
 // sessionName returns the name of a session for people: its own name, or SERVICE/NAME if it is the lease of an
@@ -46,7 +49,7 @@ func minus(a, b uint64) uint64 {
 
 func (s *Server) view(f func(v view)) {
 	now := s.rep.Now()
-	s.rep.View(func(st *fsm.State) { f(view{State: st, now: max(now, st.Now())}) })
+	s.rep.View(func(st *fsm.State) { f(view{State: st, now: max(now, st.Now()), errors: s.cfg.Errors}) })
 }
 
 // fresh returns when a view shows everything that was acknowledged before the call. With api.Stale it returns at once.

@@ -332,7 +332,7 @@ the instance as ready as soon as it serves.`,
 		api.CodeInstanceNotFound, api.CodeInstanceState, api.CodeStaleIncarnation, api.CodeFenced),
 	"instances.keepalive": doc("Renew an instance's lease",
 		`The answer tells the instance to serve, pause or stop. With after and wait_ms, it comes when that changes. Status
-410 means that the instance has ended: stop serving.`,
+410 means that the instance has ended: stop serving. With answered, the leader can tell a release that fails its requests.`,
 		api.CodeFenced),
 	"instances.get": doc("Read one instance",
 		"With its history, and its position in the queue of drains.",

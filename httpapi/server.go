@@ -20,6 +20,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/internal/cluster/overload"
+	"github.com/quiescehq/quiesce/internal/errorrate"
 )
 
 const (
@@ -61,6 +62,8 @@ type Config struct {
 	DrainMax time.Duration
 	// Overload is shared with the listener of the node. If it is nil, the server has a monitor of its own.
 	Overload *overload.Monitor
+	// Errors is shared with the webhooks of the node. If it is nil, the server has a ledger of its own.
+	Errors *errorrate.Ledger
 }
 
 // Access determines how callers are identified. The zero value requires a token for every request.
@@ -119,6 +122,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.Overload == nil {
 		cfg.Overload = overload.NewMonitor(cfg.Log)
+	}
+	if cfg.Errors == nil {
+		cfg.Errors = &errorrate.Ledger{}
 	}
 	if cfg.DrainMax == 0 {
 		cfg.DrainMax = 10 * time.Second

@@ -119,6 +119,7 @@ func serviceOf(v view, x fsm.Service) api.Service {
 		DependsOn: x.DependsOn, ReadOnly: x.ReadOnly, Freeze: x.Freeze, Expected: o.Expected, Available: o.Available, Unavailable: o.Unavailable,
 		Room: o.Room, Queued: o.Queued, Live: map[string]int{}, Index: x.Index, File: x.File}
 	_, out.CrashLoop = v.CrashLoop(x.Name, v.now)
+	out.Outage = v.errors.Outage(x.Name, v.now)
 	if c := x.Cleanup; c != nil {
 		out.Cleanup = &api.ServiceCleanup{Target: c.Target, Patterns: c.Patterns, DelayMs: c.DelayMs}
 	}

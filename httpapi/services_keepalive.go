@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/errorrate"
 )
 
 // keepalive is the request of an instance whose lease was renewed.
@@ -89,10 +90,14 @@ func (s *Server) renewInstance(ctx context.Context, b *api.KeepaliveInstance) (*
 	if p != nil {
 		return nil, p
 	}
+	if p := checkRequests(b.Answered); p != nil {
+		return nil, p
+	}
 	v, err := s.instanceAlive(ctx, id, b.Incarnation)
 	if err != nil {
 		return nil, err
 	}
+	s.judgeErrors(ctx, v, b.Answered)
 
 	begun := time.Now()
 	leases, failed := s.rep.Keepalive(ctx, s.own(ctx, []string{v.Session}))
@@ -170,6 +175,7 @@ func (s *Server) leaseOf(k *keepalive, wantedBy string) (*answer[api.InstanceLea
 		out.Body.Revoked = revokedOf(now, v.Session)
 		out.Body.Held = heldOf(now, v.Session, heldTokensMax)
 		out.Body.ReadOnly, out.Body.Index = newsOf(now.State, v)
+		out.Body.ReportWithinMs = errorrate.ReportWithinMs(now.State, v.Service)
 		if v.KillAt != 0 {
 			out.Body.KillInMs = max(1, now.until(v.KillAt))
 		}

@@ -46,3 +46,18 @@ func TestFastKeepalive_PanicOnAnotherGoroutineIsAnsweredLikeAnyOther(t *testing.
 		t.Errorf(`got %d %s, want 500 without the text "a bug"`, r.status, r.body)
 	}
 }
+
+func TestKeepalive_RefusesCountsThatContradictEachOther(t *testing.T) {
+	t.Parallel()
+	e := newEdge(t)
+	m := e.member("a")
+	for counts, want := range map[string]int{
+		`"requests":[3,0],"errors":[3,0]`: 200, `"requests":[],"errors":[]`: 200,
+		`"requests":[3,0],"errors":[3]`: 422, `"requests":[3],"errors":[4]`: 422, `"requests":[-1],"errors":[0]`: 422,
+	} {
+		r := e.do(post, "/v1/instances/"+m.ID+"/keepalive", fmt.Sprintf(`{"incarnation":%d,"answered":{"last":1,%s}}`, m.Incarnation, counts))
+		if r.status != want {
+			t.Errorf("%s gets %d %s, want %d", counts, r.status, r.body, want)
+		}
+	}
+}

@@ -24,6 +24,7 @@ func (s *Server) newRolloutOp() operation[api.NewRollout, api.RolloutStatus] {
 			}
 			command := fsm.RolloutOf(rules)
 			command.Start, command.WallMs = c.body.Start, wallMs()
+			command.JudgeErrors = rules.Intent == fsm.RolloutRestart && !c.body.IgnoreErrors
 			return command, nil
 		},
 		answer: rolloutStatus,
@@ -71,6 +72,7 @@ func (s *Server) outline(ctx context.Context, b *api.NewRollout) (*answer[api.Ro
 		if draft, refused = v.Outline(rules); refused.Refused() {
 			return
 		}
+		draft.JudgesErrors = !b.IgnoreErrors
 		rollout := rolloutOf(v, draft, true)
 		out.Body = api.RolloutStatus{State: api.RolloutDraft, Rollout: &rollout}
 	})
@@ -91,6 +93,8 @@ func rulesOf(b *api.RolloutRules) (fsm.RolloutRules, *refusal) {
 		return fsm.RolloutRules{}, invalid("body.allow_zero", "is only for intent shutdown: a restart always keeps to the budget")
 	case b.Release != "" && b.Intent != api.RolloutRestart:
 		return fsm.RolloutRules{}, invalid("body.release", "is only for intent restart")
+	case b.IgnoreErrors && b.Intent != api.RolloutRestart:
+		return fsm.RolloutRules{}, invalid("body.ignore_errors", "is only for intent restart")
 	}
 	if p := checkRelease(b.Release); p != nil {
 		return fsm.RolloutRules{}, p
@@ -189,6 +193,7 @@ func rolloutOf(v view, x fsm.Rollout, whole bool) api.Rollout {
 			CanaryPercent: r.CanaryPercent, Wave: r.Wave, WavePercent: r.WavePercent, ObserveMs: r.ObserveMs, PauseAfter: r.PauseAfter, HaltAfter: r.HaltAfter,
 			DeadlineMs: r.DeadlineMs, Reason: r.Reason, Release: r.Release}}
 	out.Unreached, out.PausedAfterCanary = x.Unreached(), x.PausedAfterCanary()
+	out.IgnoreErrors = r.Intent == fsm.RolloutRestart && !x.JudgesErrors
 	if x.ID != 0 {
 		out.AgeMs = v.since(x.CreatedAt)
 	}
@@ -214,6 +219,7 @@ func rolloutOf(v view, x fsm.Rollout, whole bool) api.Rollout {
 // stepOf returns a step, and adds its instances to the rollout's sums.
 func stepOf(v view, x fsm.Rollout, i int, step fsm.RolloutStep, whole bool, sums *api.Rollout) api.RolloutStep {
 	out := api.RolloutStep{Service: step.Service, State: "pending", Canary: min(step.Canary, len(step.Targets)), Wave: step.Wave}
+	out.Errors = v.errorsOfStep(x.ID, step.Service)
 	switch {
 	case i < x.Step || x.State == fsm.RolloutSucceeded:
 		out.State = "done"

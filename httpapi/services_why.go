@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 type whyQuery struct {
@@ -116,6 +117,11 @@ func (v view) why(about string) (api.Why, *refusal) {
 			if loop, isDying := v.CrashLoop(subject, v.now); isDying {
 				loop.Children = append(loop.Children, why)
 				why = loop
+			}
+			if recent := v.errors.Outage(subject, v.now); recent != nil {
+				outage := explain.Outage(subject, *recent)
+				outage.Children = append(outage.Children, v.whyOf(why))
+				return outage, nil
 			}
 			return v.whyOf(why), nil
 		}

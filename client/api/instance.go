@@ -83,6 +83,8 @@ type KeepaliveInstance struct {
 	Connections []SourceConnections `json:"connections,omitempty" maxItems:"8" doc:"All its connections to sources that the cluster knows; absent: unchanged"`
 	After       uint64              `json:"after,omitempty" maximum:"9007199254740991" doc:"Index of the last response"`
 	WaitMs      uint64              `json:"wait_ms,omitempty" maximum:"60000" doc:"Renew the lease at once, but respond only when there is news after that index, or after this time"`
+
+	Answered *RequestsBySecond `json:"answered,omitempty" doc:"Counts by which a rollout tells a release that answers with errors. Send them only if the last response had report_within_ms"`
 }
 
 // SourceConnections lists an instance's connections to a source, by the ids that the server assigned (CONNECTION_ID()).
@@ -100,6 +102,8 @@ type InstanceLease struct {
 	DeadlineInMs uint64 `json:"deadline_in_ms" doc:"Time until the lease ends unless it is renewed, counted from when the request was sent"`
 	KillInMs     uint64 `json:"kill_in_ms,omitempty" doc:"Time until the drain must have ended, because of the platform, an operator or a rollout; absent without a deadline"`
 	Index        uint64 `json:"index" doc:"Send it as after with the next keepalive"`
+
+	ReportWithinMs uint64 `json:"report_within_ms,omitempty" doc:"If the instance counts its answers, it should send the next keepalive with answered within this time"`
 
 	Failing      string `json:"failing,omitempty" doc:"The last reported error of its ready check; absent unless it is failing"`
 	NameWantedBy string `json:"name_wanted_by,omitempty" doc:"A second process tried to register with the instance's name and was refused: each process needs its own name"`

@@ -50,6 +50,7 @@ type RolloutRules struct {
 	DeadlineMs    uint64   `json:"deadline_ms,omitempty" maximum:"604800000" doc:"Time after its start when the rollout fails if it has not ended; 0: none"`
 	Reason        string   `json:"reason,omitempty" maxLength:"256"`
 	Release       string   `json:"release,omitempty" maxLength:"64" doc:"Only for a restart: restart the instances that report another release, and fail if one starts with another"`
+	IgnoreErrors  bool     `json:"ignore_errors,omitempty" doc:"Go on even if a new instance answers clearly more requests with a server error than the outdated ones. A restart that is created before an upgrade is finished always does"`
 }
 
 // RolloutWish is the body of start, pause, resume and cancel.
@@ -96,6 +97,7 @@ type RolloutStep struct {
 	Canary  int             `json:"canary,omitempty" doc:"Number of targets that come first"`
 	Wave    int             `json:"wave,omitempty" doc:"Number of targets at a time; 0: as many as the budget allows"`
 	Targets []RolloutTarget `json:"targets,omitempty" doc:"Instances that were down or outdated when the step began, in the order in which they stop, and then the lost ones; only if one rollout is requested"`
+	Errors  *StepErrors     `json:"errors,omitempty" doc:"Absent unless the present leader has judged the errors of a new instance"`
 }
 
 // RolloutTarget is one instance of a step.

@@ -66,6 +66,7 @@ type Service struct {
 	Live        map[string]int `json:"live" doc:"Live instances by state"`
 	Releases    map[string]int `json:"releases,omitempty" doc:"Live instances by the release that they report"`
 	CrashLoop   bool           `json:"crash_loop,omitempty" doc:"Its instances die again and again, with or without a report"`
+	Outage      *RequestCount  `json:"outage,omitempty" doc:"Its recent requests, if most have got a server error for a minute; known only to the leader"`
 	Drains      DrainRecord    `json:"drains"`
 	Index       uint64         `json:"index" doc:"Revision of its last change"`
 }

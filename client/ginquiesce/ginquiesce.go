@@ -12,7 +12,7 @@ import (
 
 // Gate counts the requests of all handlers after it. It refuses new requests while the instance stops, and requests
 // that write while its service is read-only (see [Reads]). Use it before every other middleware, so that their work is
-// counted, too.
+// counted, too. It also counts panics and answers from 500 up, by which a rollout tells a bad release.
 func Gate(app *client.App) gin.HandlerFunc {
 	return func(c *gin.Context) {
 		admitted, leave, ok := app.Admit(c.Writer, c.Request, routeOf(c))
@@ -21,8 +21,12 @@ func Gate(app *client.App) gin.HandlerFunc {
 			return
 		}
 		defer leave()
+
+		failed := true // unless the handlers return
+		defer func() { app.CountAnswer(admitted.Context(), admitted.RemoteAddr, failed) }()
 		c.Request = admitted
 		c.Next()
+		failed = c.Writer.Status() >= http.StatusInternalServerError
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/quiescehq/quiesce/client"
@@ -62,7 +63,10 @@ func (c *calls) unary(ctx context.Context, request any, info *grpc.UnaryServerIn
 	if await := c.barrierFor(ctx, info.FullMethod); await != nil {
 		defer await()
 	}
-	return handler(ctx, request)
+
+	response, err := handler(ctx, request)
+	c.countAnswer(ctx, err)
+	return response, err
 }
 
 func (c *calls) stream(server any, s grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
@@ -81,7 +85,25 @@ func (c *calls) stream(server any, s grpc.ServerStream, info *grpc.StreamServerI
 	if among(info.FullMethod, c.endless...) {
 		return c.untilStop(server, s, ctx, handler)
 	}
-	return handler(server, &stream{ServerStream: s, ctx: ctx})
+
+	err = handler(server, &stream{ServerStream: s, ctx: ctx})
+	c.countAnswer(ctx, err)
+	return err
+}
+
+// countAnswer counts the codes that correspond to an HTTP status from 500 up as server errors.
+func (c *calls) countAnswer(ctx context.Context, err error) {
+	var connection string
+	if caller, isKnown := peer.FromContext(ctx); isKnown && caller.Addr != nil {
+		connection = caller.Addr.String()
+	}
+
+	switch status.Code(err) {
+	case codes.Unknown, codes.Internal, codes.Unavailable, codes.Unimplemented, codes.DataLoss, codes.DeadlineExceeded:
+		c.app.CountAnswer(ctx, connection, true)
+	default:
+		c.app.CountAnswer(ctx, connection, false)
+	}
 }
 
 // untilStop serves a stream until the instance ends its streams.

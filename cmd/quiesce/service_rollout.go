@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 func (c *cli) rolloutCommand() *cobra.Command {
@@ -118,7 +119,7 @@ func writeRollout(w io.Writer, p api.Rollout) {
 	}
 	for _, s := range p.Steps {
 		fmt.Fprintln(w)
-		writeStep(w, s)
+		writeStep(w, s, explain.StepErrors(p, s))
 	}
 }
 
@@ -140,16 +141,20 @@ func rulesOfRollout(r api.RolloutRules) []string {
 	add(r.Wave == 0 && r.WavePercent == 0, "as many at a time as the budget allows")
 	add(true, "halt after %d", max(1, r.HaltAfter))
 	add(r.DeadlineMs > 0, "deadline %s", span(r.DeadlineMs))
+	add(r.IgnoreErrors, "ignore errors")
 	add(r.AllowZero, "may stop all instances")
 	return rules
 }
 
-func writeStep(w io.Writer, s api.RolloutStep) {
+func writeStep(w io.Writer, s api.RolloutStep, errors string) {
 	text := s.Service + " " + predicate(s.State)
 	if s.Canary > 0 {
 		text += fmt.Sprintf(", the first %d as canary", s.Canary)
 	}
 	fmt.Fprintln(w, plain(text))
+	if errors != "" {
+		fmt.Fprintln(w, "  "+errors)
+	}
 	if len(s.Targets) == 0 {
 		return
 	}
@@ -232,7 +237,8 @@ also after this command has ended.
 For each service the rollout restarts the canary, observes it, and restarts the others: in waves, or as many at
 a time as the disruption budget allows. It succeeds when no outdated instance is left, and as many new ones are
 available as the service should have. It fails when a new instance crashes, fails its ready check, or is lost
-or forced, and when an instance stays missing. --halt-after tolerates some such failures. To retry or to roll
+or forced, and when an instance stays missing. --halt-after tolerates some such failures. It also fails when a
+new instance answers clearly more requests with a server error than the outdated ones. To retry or to roll
 back, install the release and run the same command again: it begins with the instances of the failed rollout.
 
 --check runs a command repeatedly while the canary is observed. If the command fails, the rollout fails. If it
@@ -270,6 +276,8 @@ func (c *cli) rolloutNew() *cobra.Command {
 		"pause after the observation, until quiesce rollout resume")
 	flags.Uint32Var(&d.ask.HaltAfter, "halt-after", 0,
 		"fail after this many failures in a service; each crash counts (default 1)")
+	flags.BoolVar(&d.ask.IgnoreErrors, "ignore-errors", false,
+		"go on even if the new instances answer more requests with a server error than the outdated ones")
 	flags.DurationVar(&d.deadline, "deadline", 0, "fail if the rollout is not over after this time")
 	flags.BoolVar(&d.ask.AllowZero, "allow-zero", false, "allow a shutdown to stop all instances")
 	flags.StringVar(&d.ask.Reason, "reason", "", "reason to show to other operators")

@@ -68,6 +68,12 @@ groups:
         annotations:
           summary: "Instances of {{ $labels.service }} die again and again."
           runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceinstanceskeepdying
+      - alert: QuiesceServiceFailsRequests
+        expr: max by (cluster, service) (quiesce_service_outage) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} answers most requests with a server error."
+          runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceservicefailsrequests
       - alert: QuiesceTransactionBlocksOthers
         expr: max by (cluster, source) (quiesce_transactions_waiters) > 0
         for: 1m

@@ -216,6 +216,21 @@ tests:
               summary: "Instances of web die again and again."
               runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceinstanceskeepdying
       - {eval_time: 16m, alertname: QuiesceInstancesKeepDying}
+  - name: a service fails its requests for some minutes, which only the leader knows
+    interval: 1m
+    input_series:
+      - {series: 'quiesce_service_outage{job="quiesce",cluster="a",instance="n1",service="web"}', values: '0x9 1x4 0x5'}
+      - {series: 'quiesce_service_outage{job="quiesce",cluster="a",instance="n2",service="web"}', values: '0x20'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: QuiesceServiceFailsRequests}
+      - eval_time: 12m
+        alertname: QuiesceServiceFailsRequests
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, service: web}
+            exp_annotations:
+              summary: "web answers most requests with a server error."
+              runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceservicefailsrequests
+      - {eval_time: 16m, alertname: QuiesceServiceFailsRequests}
   - name: a backup runs all the time, and for some minutes another transaction has waiters
     interval: 1m
     input_series:

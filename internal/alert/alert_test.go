@@ -34,7 +34,10 @@ type memory struct {
 	*solo.Log
 	caches atomic.Pointer[[]api.Cache]
 	long   atomic.Pointer[[]api.Transaction]
+	outage atomic.Pointer[api.RequestCount]
 }
+
+func (m *memory) outageOf(string, uint64) *api.RequestCount { return m.outage.Load() }
 
 func (m *memory) transactions(context.Context) (all api.Transactions) {
 	if long := m.long.Load(); long != nil {
@@ -134,7 +137,7 @@ func start(t *testing.T, m *memory, hooks ...Hook) {
 	t.Helper()
 	cfg := Default(hooks...)
 	cfg.Every, cfg.Repeat, cfg.RetryMin, cfg.RetryMax = 5*time.Millisecond, 20*time.Millisecond, 5*time.Millisecond, 20*time.Millisecond
-	task, err := New(cfg, m, m, m.transactions, "n1", slog.New(slog.DiscardHandler))
+	task, err := New(cfg, m, m, m.transactions, m.outageOf, "n1", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

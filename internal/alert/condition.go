@@ -7,6 +7,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 // oldestLookedAt bounds the search for a mapping's oldest event, as in the API.
@@ -17,7 +18,7 @@ type Notice struct {
 	Kind           Kind           `json:"kind"`
 	State          State          `json:"state"`
 	Mapping        string         `json:"mapping"`
-	Service        string         `json:"service,omitempty"` // only with CrashLoop
+	Service        string         `json:"service,omitempty"` // only with CrashLoop and Outage
 	Source         string         `json:"source,omitempty"`  // only with Blocker
 	Cluster        string         `json:"cluster"`
 	Node           string         `json:"node"` // that sends the notice
@@ -99,6 +100,17 @@ func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice 
 		return true
 	})
 	return found
+}
+
+// addOutages adds the services that fail most of their requests.
+func addOutages(found map[subject]Notice, s *fsm.State, now uint64, outageOf Outages) {
+	s.Services("", func(v fsm.Service) bool {
+		if recent := outageOf(v.Name, now); recent != nil {
+			why := api.Why{Text: explain.Outage(v.Name, *recent).Text}
+			found[subject{Outage, v.Name}] = Notice{Kind: Outage, State: Firing, Service: v.Name, why: why}
+		}
+		return true
+	})
 }
 
 // lastReconciliations returns the last completed reconciliation of each mapping. There are at most

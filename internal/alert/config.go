@@ -20,11 +20,12 @@ const (
 	Cache            Kind = "cache"                // its status has not been "in step" for longer than Hook.Lag, whatever the reason
 
 	CrashLoop Kind = "crash_loop"           // the instances of a service die again and again
+	Outage    Kind = "service_outage"       // a service has failed most of its requests for a minute
 	Blocker   Kind = "blocking_transaction" // sessions wait for a long transaction of a source
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{DeadLetter, Lag, Need, Divergence, AwaitingApproval, Cache, CrashLoop, Blocker}
+var Kinds = []Kind{DeadLetter, Lag, Need, Divergence, AwaitingApproval, Cache, CrashLoop, Outage, Blocker}
 
 // HooksMax is the largest number of hooks.
 const HooksMax = 16

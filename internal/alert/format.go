@@ -49,7 +49,7 @@ type postableAlert struct {
 
 var alertNames = map[Kind]string{DeadLetter: "QuiesceDeadLetter", Lag: "QuiesceLag", Need: "QuiesceNeedsReconciliation",
 	Divergence: "QuiesceDivergence", AwaitingApproval: "QuiesceAwaitingApproval", Cache: "QuiesceCache",
-	CrashLoop: "QuiesceCrashLoop", Blocker: "QuiesceBlockingTransaction"}
+	CrashLoop: "QuiesceCrashLoop", Outage: "QuiesceServiceOutage", Blocker: "QuiesceBlockingTransaction"}
 
 func alertOf(n Notice, valid time.Duration) postableAlert {
 	a := postableAlert{
@@ -70,7 +70,7 @@ func alertOf(n Notice, valid time.Duration) postableAlert {
 func (n Notice) sentence() string {
 	var what, next string
 	switch n.Kind {
-	case CrashLoop, Blocker:
+	case CrashLoop, Outage, Blocker:
 		if n.State == Resolved {
 			return "Resolved: " + n.why.Text
 		}

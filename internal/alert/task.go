@@ -18,24 +18,28 @@ import (
 
 // Task sends notices to the hooks while this node leads.
 type Task struct {
-	cfg    Config
-	log    leader.Log
-	caches Caches
-	watch  Transactions
-	node   string
-	logger *slog.Logger
-	client *http.Client
+	cfg     Config
+	log     leader.Log
+	caches  Caches
+	watch   Transactions
+	outages Outages
+	node    string
+	logger  *slog.Logger
+	client  *http.Client
 }
 
 // Transactions returns the long transactions that the leader sees.
 type Transactions func(context.Context) api.Transactions
 
+// Outages returns the recent requests of a service if it fails most of them at some cluster time, and otherwise nil.
+type Outages func(service string, now uint64) *api.RequestCount
+
 // New checks the configuration; the error wraps [ErrConfig].
-func New(cfg Config, log leader.Log, caches Caches, watch Transactions, node string, logger *slog.Logger) (*Task, error) {
+func New(cfg Config, log leader.Log, caches Caches, watch Transactions, outages Outages, node string, logger *slog.Logger) (*Task, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Task{cfg: cfg, log: log, caches: caches, watch: watch, node: node, logger: logger, client: &http.Client{
+	return &Task{cfg: cfg, log: log, caches: caches, watch: watch, outages: outages, node: node, logger: logger, client: &http.Client{
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 1, IdleConnTimeout: time.Minute, DisableCompression: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
@@ -69,6 +73,7 @@ func (t *Task) Run(ctx context.Context) error {
 		at := t.log.Now()
 		t.log.View(func(s *fsm.State) {
 			now = conditions(s, at, least)
+			addOutages(now, s, at, t.outages)
 			earlier.keep(s, now)
 		})
 		wrong = wrong.observe(t.caches.Status(""), now)

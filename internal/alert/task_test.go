@@ -20,7 +20,7 @@ func TestTask_LagGrowsWhileNothingIsLogged(t *testing.T) {
 	t.Parallel()
 	m, r := newMemory(t), newReceiver(t, "")
 	m.Must(t, fsm.EnqueueEvents{Events: []fsm.RowRef{row(1)}})
-	task, err := New(Default(Hook{URL: r.URL}), idle{m}, m, m.transactions, "n1", slog.New(slog.DiscardHandler))
+	task, err := New(Default(Hook{URL: r.URL}), idle{m}, m, m.transactions, m.outageOf, "n1", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,5 +48,21 @@ func TestTask_TellsOfATransactionOnlyWhileOthersWaitForIt(t *testing.T) {
 	m.long.Store(&[]api.Transaction{backup})
 	if n := r.await(t, 2); n.State != Resolved || n.Source != "main" {
 		t.Errorf("got %+v, want the end of the notice for main", n)
+	}
+}
+
+func TestTask_TellsOfAServiceOnlyWhileItFailsItsRequests(t *testing.T) {
+	t.Parallel()
+	m, r := newMemory(t), newReceiver(t, "")
+	m.Must(t, fsm.PutService{Name: "web"})
+	m.outage.Store(&api.RequestCount{Requests: 700, Errors: 690})
+	start(t, m, Hook{URL: r.URL})
+
+	if n := r.await(t, 1); n.Kind != Outage || n.Service != "web" || !strings.HasSuffix(n.Text, "690 of 700. See: quiesce why web") {
+		t.Errorf("got %+v, want a notice for web with the figures", n)
+	}
+	m.outage.Store(nil)
+	if n := r.await(t, 2); n.State != Resolved || n.Service != "web" {
+		t.Errorf("got %+v, want the end of the notice for web", n)
 	}
 }

@@ -11,6 +11,7 @@ func AwaitingUpgrade() []string {
 		"After a change of the leader, an approval deletes only the examples of its question, and the repair asks again about the other keys.",
 		"After a cascade during a change of the leader, the repair of a cache that does not own its prefix asks about the keys of the deleted rows.",
 		"When a migration is rolled back, a cache whose keys may be absent does not get back those that it has invalidated meanwhile.",
+		"A rollout does not fail for a release that answers with server errors.",
 	}
 }
 

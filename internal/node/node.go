@@ -21,27 +21,29 @@ import (
 	"github.com/quiescehq/quiesce/internal/cluster/reach"
 	"github.com/quiescehq/quiesce/internal/cluster/replica"
 	"github.com/quiescehq/quiesce/internal/cluster/replica/store"
+	"github.com/quiescehq/quiesce/internal/errorrate"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/page"
 )
 
 // Node has the parts of one running node.
 type Node struct {
-	version  string
-	cfg      config.Config // as at the start
-	log      *slog.Logger
-	listener net.Listener
-	security *security
-	replica  *replica.Replica
-	edge     *httpapi.Server
-	present  present
-	backups  *backups
-	prober   *reach.Prober
-	accepted atomic.Uint64 // connections to the HTTP port
-	overload *overload.Monitor
-	departed chan struct{}
-	history  page.History
-	audit    *auditFile // nil if it is not configured
+	version    string
+	cfg        config.Config // as at the start
+	log        *slog.Logger
+	listener   net.Listener
+	security   *security
+	replica    *replica.Replica
+	edge       *httpapi.Server
+	present    present
+	backups    *backups
+	prober     *reach.Prober
+	accepted   atomic.Uint64 // connections to the HTTP port
+	overload   *overload.Monitor
+	departed   chan struct{}
+	history    page.History
+	errorRates errorrate.Ledger
+	audit      *auditFile // nil if it is not configured
 
 	reloading sync.Mutex
 	loaded    config.Config // that was taken over last; guarded by reloading
@@ -77,7 +79,7 @@ func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)
 	if n.replica, err = replica.Open(n.replicaConfig(fatal)); err != nil {
 		return nil, err
 	}
-	if err = first.openTasks(n.replica, n.prober, log); err != nil {
+	if err = first.openTasks(n.replica, n.prober, &n.errorRates, log); err != nil {
 		return nil, err
 	}
 	n.assign(first)
@@ -134,6 +136,7 @@ func (n *Node) openEdge() (err error) {
 		Mappings: p, Servers: p, Outbox: p, Transactions: p, Relays: p, Reconciliations: p, Caches: p, Collectors: collectors, Log: n.log, Page: n.page(),
 		ConfigFile: n.cfg.File,
 		Overload:   n.overload,
+		Errors:     &n.errorRates,
 		DrainMax:   requestsEndWithin,
 	})
 	return err

@@ -195,7 +195,7 @@ func needsOperator(why api.Why) bool {
 	return (why.Next != "" && !isUsualWait) || slices.ContainsFunc(why.Children, needsOperator)
 }
 
-// addServices adds the rollouts that have failed or are stuck, and the services that crash or lack instances for any other reason.
+// addServices adds the rollouts that have failed or are stuck, and the services that crash, fail their requests or lack instances for any other reason.
 func (c *concerns) addServices() {
 	for _, id := range failedRollouts(c.r) {
 		c.add(true, "rollout", "id", id)
@@ -224,8 +224,8 @@ func (c *concerns) addServices() {
 			whole++
 		}
 		justCrashed := s.Drains.Crashes > 0 && s.Drains.LastCrashAgeMs < crashShownForMs
-		if s.CrashLoop || justCrashed || (s.Unavailable > 0 && !rolling[s.Name]) {
-			c.add(s.Available == 0, "service", "name", s.Name)
+		if s.CrashLoop || s.Outage != nil || justCrashed || (s.Unavailable > 0 && !rolling[s.Name]) {
+			c.add(s.Available == 0 || s.Outage != nil, "service", "name", s.Name)
 		}
 	}
 	c.services = share(whole, len(found.Services), found.Cursor != "")

@@ -173,7 +173,12 @@ func rollout(r *reader) data {
 			found.Steps[i].Targets, cut = open[:min(len(open), targetsMax)], true
 		}
 	}
-	return data{"Rollout": found, "Cut": cut, "Why": r.why("rollout", found.ID)}
+	
+	errors := map[string]string{}
+	for _, step := range found.Steps {
+		errors[step.Service] = explain.StepErrors(*found, step)
+	}
+	return data{"Rollout": found, "Cut": cut, "Errors": errors, "Why": r.why("rollout", found.ID)}
 }
 
 func caches(r *reader) data {

@@ -14,6 +14,8 @@ const (
 	oldClient = "cluster_test/releases/testdata/client"
 )
 
+const badRelease = "cluster_test/restart/badrelease/web"
+
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func TestPrograms_OfThePresentSourcesBuild(t *testing.T) {
@@ -23,7 +25,7 @@ func TestPrograms_OfThePresentSourcesBuild(t *testing.T) {
 	for _, folder := range []string{
 		"cmd/node", "cmd/quiesce", "cmd/quiesce-node", "examples/orders", "examples/frameworks/nethttp", "cluster_test/restart/rolling/app",
 		"cluster_test/restart/stopping/shop", "cluster_test/restart/stopping/worker", "cluster_test/clients/libraries/shop", staff,
-		"examples/frameworks/cron", "examples/frameworks/outbox",
+		"examples/frameworks/cron", "examples/frameworks/outbox", badRelease,
 	} {
 		harness.Build(t, "", folder)
 	}
@@ -39,6 +41,7 @@ func TestPrograms_OfEarlierReleasesBuild(t *testing.T) {
 	buildRelease(t, harness.LastRelease)
 	harness.Build(t, harness.Checkout(t, harness.LastRelease), harness.LastReleaseStaff)
 	harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), oldClient)
+	harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), badRelease)
 }
 
 func TestPrograms_OfOtherProjectsAreFetched(t *testing.T) {

@@ -1,0 +1,89 @@
+package client
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"net/http"
+)
+
+// watchStatus returns a writer that records the status in seen. Handlers and frameworks find the abilities of a writer by type
+// assertions, so it has those of the server's own writers.
+func watchStatus(w http.ResponseWriter) (watched http.ResponseWriter, seen *statusWriter) {
+	seen = &statusWriter{ResponseWriter: w}
+	if _, canHijack := w.(http.Hijacker); canHijack {
+		return hijackingWriter{seen}, seen
+	}
+	return seen, seen
+}
+
+// statusWriter records the status. http.NewResponseController reaches all other abilities of the writer.
+type statusWriter struct {
+	http.ResponseWriter
+	status int
+}
+
+func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *statusWriter) answered() int {
+	if w.status == 0 {
+		return http.StatusOK
+	}
+	return w.status
+}
+
+func (w *statusWriter) WriteHeader(status int) {
+	isFinal := status >= http.StatusOK || status == http.StatusSwitchingProtocols
+	if w.status == 0 && isFinal {
+		w.status = status
+	}
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w *statusWriter) Write(b []byte) (int, error) {
+	w.status = w.answered()
+	return w.ResponseWriter.Write(b)
+}
+
+func (w *statusWriter) WriteString(s string) (int, error) {
+	w.status = w.answered()
+	return io.WriteString(w.ResponseWriter, s)
+}
+
+// ReadFrom lets the server send a file without copying it.
+func (w *statusWriter) ReadFrom(r io.Reader) (int64, error) {
+	n, err := io.Copy(w.ResponseWriter, r)
+	if n > 0 {
+		w.status = w.answered()
+	}
+	return n, err
+}
+
+func (w *statusWriter) Flush() { _ = w.FlushError() } // http.Flusher ignores errors
+
+func (w *statusWriter) FlushError() error {
+	w.status = w.answered()
+	return http.NewResponseController(w.ResponseWriter).Flush()
+}
+
+func (w *statusWriter) Push(target string, options *http.PushOptions) error {
+	if pusher, canPush := w.ResponseWriter.(http.Pusher); canPush {
+		return pusher.Push(target, options)
+	}
+	return http.ErrNotSupported
+}
+
+// CloseNotify is deprecated, but Gin's streams panic without it.
+func (w *statusWriter) CloseNotify() <-chan bool {
+	if notifier, canNotify := w.ResponseWriter.(interface{ CloseNotify() <-chan bool }); canNotify {
+		return notifier.CloseNotify()
+	}
+	return nil
+}
+
+// hijackingWriter is the statusWriter for HTTP/1.
+type hijackingWriter struct{ *statusWriter }
+
+func (w hijackingWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return http.NewResponseController(w.ResponseWriter).Hijack()
+}

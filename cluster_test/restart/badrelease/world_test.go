@@ -1,0 +1,152 @@
+package badrelease
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+)
+
+const (
+	program = "cluster_test/restart/badrelease/web"
+
+	rolloutWithin = 5 * time.Minute
+	exitFailed    = 77
+)
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
+// world has a cluster, and a service with its callers.
+type world struct {
+	*testing.T
+	cluster *harness.Cluster
+	shell   harness.Shell
+	dir     string
+	addrs   []string
+	callers sync.WaitGroup
+}
+
+// newWorld starts instances of the first release, whose variables are a line for a shell.
+func newWorld(t *testing.T, nodes harness.Options, instances int, release string) *world {
+	w := &world{T: t, cluster: harness.Start(t, nodes), dir: t.TempDir()}
+	w.shell = w.cluster.Shell()
+	w.shell.Must(t, fmt.Sprint("quiesce service set web --replicas ", instances))
+	w.install(release)
+	w.repairDependency()
+
+	for i := range instances {
+		w.addrs = append(w.addrs, harness.FreeAddr(t))
+		w.shell.With("ADDR="+w.addrs[i], fmt.Sprint("QUIESCE_INSTANCE=w", i), "NEEDS="+w.dependency(), "PROGRAM="+harness.Build(t, "", program)).
+			Start(t, `while true; do (set -a; . "$1"; exec "$PROGRAM") || true; done`, filepath.Join(w.dir, "release"))
+	}
+	t.Cleanup(w.callers.Wait)
+	return w
+}
+
+func (w *world) install(release string) {
+	if err := os.WriteFile(filepath.Join(w.dir, "release"), []byte(release+"\n"), 0o600); err != nil {
+		w.Fatal(err)
+	}
+}
+
+// dependency returns the file without which every instance fails its requests, as it would without its database.
+func (w *world) dependency() string { return filepath.Join(w.dir, "database") }
+
+func (w *world) repairDependency() {
+	if err := os.WriteFile(w.dependency(), nil, 0o600); err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w *world) breakDependency() {
+	if err := os.Remove(w.dependency()); err != nil {
+		w.Fatal(err)
+	}
+}
+
+// serve sends requests to each instance, over two connections.
+func (w *world) serve(perSecond float64) {
+	for _, addr := range w.addrs {
+		w.call(addr, "/", perSecond/2, time.Minute)
+		w.call(addr, "/", perSecond/2, time.Minute)
+	}
+}
+
+// call sends requests over one connection until the test ends, while the instance is ready.
+func (w *world) call(addr, path string, perSecond float64, patience time.Duration) {
+	var isReady atomic.Bool
+	probes, requests := &http.Client{Transport: &http.Transport{}}, &http.Client{Transport: &http.Transport{}, Timeout: patience}
+	w.every(250*time.Millisecond, func() { isReady.Store(get(w.Context(), probes, addr, "/readyz") == http.StatusOK) })
+	w.every(time.Duration(float64(time.Second)/perSecond), func() {
+		if isReady.Load() {
+			get(w.Context(), requests, addr, path)
+		}
+	})
+}
+
+func (w *world) every(interval time.Duration, work func()) {
+	w.callers.Go(func() {
+		for ticks := time.Tick(interval); ; {
+			select {
+			case <-ticks:
+				work()
+			case <-w.Context().Done():
+				return
+			}
+		}
+	})
+}
+
+func get(ctx context.Context, c *http.Client, addr, path string) (status int) {
+	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
+	response, err := c.Do(request)
+	if err != nil {
+		return 0
+	}
+	defer response.Body.Close()
+	_, _ = io.Copy(io.Discard, response.Body)
+	return response.StatusCode
+}
+
+func (w *world) service() (s api.Service) {
+	w.cluster.Must(harness.Request{Method: http.MethodGet, Path: "/v1/services/web"}, &s)
+	return s
+}
+
+// rollout is one run of the command.
+type rollout struct {
+	w            *world
+	process      *harness.Process
+	grantsBefore uint64
+}
+
+// roll waits until all instances are available, installs a release, and starts its rollout.
+func (w *world) roll(release string, flags ...string) rollout {
+	harness.Until(w, "all instances to be available", func() bool { return w.service().Available == len(w.addrs) })
+	w.install(release)
+	grants := w.service().Drains.Grants
+	return rollout{w, w.shell.Start(w, `exec quiesce rollout new --service web --watch "$@"`, flags...), grants}
+}
+
+// want checks the exit code, the number of stopped instances, and the output of rollout show.
+func (r rollout) want(code, stopped int, shown string) {
+	w := r.w
+	w.Helper()
+	id := regexp.MustCompile(`rollout (\d+)`).FindStringSubmatch(r.process.Result(w, rolloutWithin).Want(w, code))[1]
+	if got := int(w.service().Drains.Grants - r.grantsBefore); got != stopped {
+		w.Errorf("the rollout has stopped %d instances, want %d", got, stopped)
+	}
+	if got := w.shell.Must(w, "quiesce rollout show "+id); !regexp.MustCompile(shown).MatchString(got) {
+		w.Errorf("rollout show prints\n%s\nwant %s", got, shown)
+	}
+}

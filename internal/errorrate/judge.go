@@ -1,0 +1,109 @@
+package errorrate
+
+import "math"
+
+// Totals cannot judge a release, because a good instance may fail everything for a second or two, as with cold pools or a long garbage
+// collection. So the judge weighs each second by itself, and asks whether the errors last.
+//
+// For each second it computes how much better a bad release explains the new instance's errors than a good one does, as the logarithm of
+// a likelihood ratio. It adds these weights up, and begins again whenever the sum falls to zero, which statisticians call a CUSUM test.
+// One second can add only a limited weight, however many requests it has.
+//
+// For example, the former release has no errors. A second with 3 errors in 10 requests then adds the limit of 2, a second with 1 error
+// adds 0.8, and one without errors takes 1.3 away. The verdict needs a sum above 12, and so at least seven seconds.
+const (
+	secondWeightMax = 2
+	verdictSeconds  = 7
+	verdictWeight   = (verdictSeconds - 1) * secondWeightMax
+
+	// A good release may have a quarter more errors than the former one, and in any case 2 %.
+	toleratedFactor = 1.25
+	toleratedRate   = 0.02
+
+	// A bad release fails an eighth of the requests that a good one serves. Half of that is enough for a verdict if it lasts.
+	badShare = 1.0 / 8
+
+	// The seconds of two instances do not begin at the same moment, so the neighbouring seconds count as the same time.
+	skewSeconds   = 1
+	recentSeconds = 6
+)
+
+// Evidence has the counts from which one new instance is judged.
+type Evidence struct {
+	New Series
+
+	// Former has the sum of the instances that still run the former release.
+	Former Series
+
+	// Predecessor has the last minutes of the instance that the new one has replaced. A host may have had more errors than others all along.
+	Predecessor Count
+
+	// IsAlone means that the service has one instance, so that only its predecessor can be compared with it.
+	IsAlone bool
+}
+
+// Verdict is the result of [Judge].
+type Verdict struct {
+	IsJudged bool // enough seconds could be compared
+	IsWorse  bool
+
+	// New and Former are set with IsWorse. They have the counts of the time in which the new instance was worse.
+	New, Former Count
+}
+
+// Judge reports whether a new instance fails clearly more of its requests than the former release.
+func Judge(e Evidence) (v Verdict) {
+	usualRate := 0.0
+	for _, past := range []Count{e.Former.total(), e.Predecessor} {
+		if past.Requests > 0 {
+			usualRate = max(usualRate, past.likelyRate())
+		}
+	}
+
+	weight, compared, worseSince := 0.0, 0, e.New.first()
+	for i, count := range e.New.Counts {
+		second := e.New.first() + int64(i)
+		former := e.Former.between(second-skewSeconds, second+skewSeconds)
+		if e.IsAlone {
+			former = former.plus(e.Predecessor)
+		}
+		if count.Requests == 0 || former.Requests == 0 {
+			continue
+		}
+
+		compared++
+		if weight == 0 {
+			worseSince = second
+		}
+
+		// When a shared server fails, the former release has more errors than usual too. The same second shows that soonest, and the
+		// recent ones show it for few requests.
+		recent := e.Former.between(second-recentSeconds, second+skewSeconds)
+		formerRate := max(usualRate, former.rate(), recent.rate())
+
+		weight = max(0, weight+min(secondWeightMax, weigh(count, formerRate)))
+		if weight > verdictWeight {
+			return e.condemn(worseSince, second)
+		}
+	}
+	return Verdict{IsJudged: compared >= verdictSeconds}
+}
+
+// weigh returns the logarithm of how much likelier a count is with a bad release than with a good one.
+func weigh(c Count, formerRate float64) float64 {
+	good := max(toleratedRate, toleratedFactor*formerRate)
+	if good >= 1 { // no release can be clearly worse
+		return 0
+	}
+
+	bad := good + badShare*(1-good)
+	return float64(c.Errors)*math.Log(bad/good) + float64(c.Requests-c.Errors)*math.Log(1-badShare)
+}
+
+func (e Evidence) condemn(from, to int64) Verdict {
+	v := Verdict{IsJudged: true, IsWorse: true, New: e.New.between(from, to), Former: e.Former.between(from, to)}
+	if e.IsAlone {
+		v.Former = e.Predecessor
+	}
+	return v
+}

@@ -1,0 +1,43 @@
+package explain
+
+import (
+	"fmt"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/util/text"
+)
+
+// instanceBytesMax leaves room for the figures in the reason of a rollout, which has at most api.ReasonBytesMax bytes.
+const instanceBytesMax = 128
+
+// WorseRelease returns why a rollout fails for the errors of a new instance.
+func WorseRelease(service, instance string, own, former api.RequestCount) string {
+	return text.Clip(service+"/"+instance, instanceBytesMax) + " " + comparison(own, former)
+}
+
+// StepErrors returns what is known about the errors in a step of a rollout, or "" if the step has not begun or restarts nothing.
+func StepErrors(p api.Rollout, step api.RolloutStep) string {
+	switch {
+	case p.Intent != api.RolloutRestart || step.State == "pending":
+		return ""
+	case p.IgnoreErrors:
+		return "Errors were not judged, because this rollout ignores them."
+	case step.Errors == nil:
+		return "Errors were not judged, because the leader has not seen enough requests to both new and outdated instances."
+	}
+	return "The new instances " + comparison(step.Errors.New, step.Errors.Former) + "."
+}
+
+func comparison(own, former api.RequestCount) string {
+	return fmt.Sprintf("failed %s of %s, and the former release %s of %s",
+		text.Thousands(own.Errors), text.Count(own.Requests, "request"), text.Thousands(former.Errors), text.Thousands(former.Requests))
+}
+
+// Outage explains that a service fails most of its requests.
+func Outage(service string, recent api.RequestCount) api.Why {
+	return api.Why{
+		Text: fmt.Sprintf("%s has answered most requests with a server error for more than a minute, lately %s of %s.",
+			service, text.Thousands(recent.Errors), text.Thousands(recent.Requests)),
+		Next: "Look at the logs of its instances, and at the servers and services that it needs.",
+	}
+}
