@@ -24,8 +24,10 @@ const (
 	badShare = 1.0 / 8
 
 	// The seconds of two instances do not begin at the same moment, so the neighbouring seconds count as the same time.
-	skewSeconds   = 1
-	recentSeconds = 6
+	skewSeconds = 1
+
+	// A longer past would let an outage that is over excuse the next release.
+	recentSeconds, usualSeconds = 6, 30
 )
 
 // Evidence has the counts from which one new instance is judged.
@@ -36,7 +38,7 @@ type Evidence struct {
 	Former Series
 
 	// Predecessor has the last minutes of the instance that the new one has replaced. A host may have had more errors than others all along.
-	Predecessor Count
+	Predecessor Series
 
 	// IsAlone means that the service has one instance, so that only its predecessor can be compared with it.
 	IsAlone bool
@@ -53,21 +55,17 @@ type Verdict struct {
 
 // Judge reports whether a new instance fails clearly more of its requests than the former release.
 func Judge(e Evidence) (v Verdict) {
-	usualRate := 0.0
-	for _, past := range []Count{e.Former.total(), e.Predecessor} {
-		if past.Requests > 0 {
-			usualRate = max(usualRate, past.likelyRate())
-		}
+	hostRate, past := e.hostRate(), Count{}
+	if e.IsAlone {
+		past = e.Predecessor.total()
 	}
 
 	weight, compared, worseSince := 0.0, 0, e.New.first()
 	for i, count := range e.New.Counts {
 		second := e.New.first() + int64(i)
-		former := e.Former.between(second-skewSeconds, second+skewSeconds)
-		if e.IsAlone {
-			former = former.plus(e.Predecessor)
-		}
-		if count.Requests == 0 || former.Requests == 0 {
+		formerSince := func(seconds int64) Count { return e.Former.between(second-seconds, second+skewSeconds).plus(past) }
+		present := formerSince(skewSeconds)
+		if count.Requests == 0 || present.Requests == 0 {
 			continue
 		}
 
@@ -76,17 +74,25 @@ func Judge(e Evidence) (v Verdict) {
 			worseSince = second
 		}
 
-		// When a shared server fails, the former release has more errors than usual too. The same second shows that soonest, and the
+		// When a shared server fails, the former release has more errors than usual too. The present second shows that soonest, and the
 		// recent ones show it for few requests.
-		recent := e.Former.between(second-recentSeconds, second+skewSeconds)
-		formerRate := max(usualRate, former.rate(), recent.rate())
+		formerRate := max(present.rate(), formerSince(recentSeconds).rate(), formerSince(usualSeconds).likelyRate())
 
-		weight = max(0, weight+min(secondWeightMax, weigh(count, formerRate)))
+		weight = max(0, weight+min(secondWeightMax, weigh(count, formerRate+hostRate)))
 		if weight > verdictWeight {
 			return e.condemn(worseSince, second)
 		}
 	}
 	return Verdict{IsJudged: compared >= verdictSeconds}
+}
+
+// hostRate returns how much more of its requests the predecessor has failed than the other instances at that time.
+func (e Evidence) hostRate() float64 {
+	if e.IsAlone {
+		return 0
+	}
+	others := e.Former.between(e.Predecessor.first(), e.Predecessor.Last)
+	return max(0, e.Predecessor.total().rate()-others.rate())
 }
 
 // weigh returns the logarithm of how much likelier a count is with a bad release than with a good one.
@@ -103,7 +109,7 @@ func weigh(c Count, formerRate float64) float64 {
 func (e Evidence) condemn(from, to int64) Verdict {
 	v := Verdict{IsJudged: true, IsWorse: true, New: e.New.between(from, to), Former: e.Former.between(from, to)}
 	if e.IsAlone {
-		v.Former = e.Predecessor
+		v.Former = e.Predecessor.total()
 	}
 	return v
 }

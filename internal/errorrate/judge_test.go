@@ -16,6 +16,7 @@ func until100(parts ...[]Count) Series { return Series{Last: 100, Counts: slices
 func TestJudge_TellsABadReleaseFromItsHarmlessTwins(t *testing.T) {
 	const goesOn, fails, notJudged = "goes on", "fails", "is not judged"
 	healthy := until100(seconds(60, 20, 0))
+	earlier := func(errors uint64) Series { return Series{Last: 70, Counts: seconds(10, 100, errors)} }
 
 	for _, c := range []struct {
 		name string
@@ -36,14 +37,16 @@ func TestJudge_TellsABadReleaseFromItsHarmlessTwins(t *testing.T) {
 		{"the database goes down", Evidence{New: until100(seconds(30, 10, 10)), Former: until100(seconds(90, 20, 0), seconds(29, 20, 20))}, goesOn},
 		{"the database fails a third", Evidence{New: until100(seconds(30, 9, 3)), Former: until100(seconds(90, 18, 0), seconds(30, 18, 6))}, goesOn},
 		{"the database hangs for the others", Evidence{New: until100(seconds(30, 10, 10)), Former: Series{Last: 70, Counts: seconds(60, 20, 0)}}, notJudged},
-		{"no outdated instance is left", Evidence{New: until100(seconds(30, 10, 10)), Predecessor: Count{1000, 0}}, notJudged},
+		{"no outdated instance is left", Evidence{New: until100(seconds(30, 10, 10)), Predecessor: earlier(0)}, notJudged},
 		{"it is a hotfix", Evidence{New: until100(seconds(30, 10, 3)), Former: until100(seconds(60, 20, 18))}, goesOn},
-		{"its host has failed half before", Evidence{New: until100(seconds(30, 10, 5)), Former: healthy, Predecessor: Count{1000, 500}}, goesOn},
+		{"its host has failed half before", Evidence{New: until100(seconds(30, 10, 5)), Former: healthy, Predecessor: earlier(50)}, goesOn},
+		{"it follows an outage that is over", Evidence{New: until100(seconds(25, 10, 10)), Predecessor: earlier(100),
+			Former: until100(seconds(60, 20, 20), seconds(30, 20, 0))}, fails},
 		{"there is hardly any traffic", Evidence{New: until100(seconds(1, 1, 1), seconds(8, 0, 0), seconds(1, 1, 1)), Former: healthy}, notJudged},
 		{"the others report no counts", Evidence{New: until100(seconds(30, 10, 10))}, notJudged},
 		{"it reports no counts", Evidence{Former: healthy}, notJudged},
-		{"the only instance is worse", Evidence{New: until100(seconds(7, 10, 3)), Predecessor: Count{1000, 2}, IsAlone: true}, fails},
-		{"the only instance is as before", Evidence{New: until100(seconds(30, 10, 3)), Predecessor: Count{1000, 300}, IsAlone: true}, goesOn},
+		{"the only instance is worse", Evidence{New: until100(seconds(7, 10, 3)), Predecessor: earlier(0), IsAlone: true}, fails},
+		{"the only instance is as before", Evidence{New: until100(seconds(30, 10, 3)), Predecessor: earlier(30), IsAlone: true}, goesOn},
 		{"a new leader knows no predecessor", Evidence{New: until100(seconds(30, 10, 10)), IsAlone: true}, notJudged},
 	} {
 		got := notJudged

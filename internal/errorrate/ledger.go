@@ -78,7 +78,7 @@ func (l *Ledger) Note(state *fsm.State, nowMs uint64, v fsm.Instance, report api
 		return Finding{}
 	}
 
-	evidence := Evidence{New: l.seriesOf(v.ID), Predecessor: l.seriesOf(trial.Predecessor).total(), IsAlone: trial.IsAlone}
+	evidence := Evidence{New: l.seriesOf(v.ID), Predecessor: l.seriesOf(trial.Predecessor), IsAlone: trial.IsAlone}
 	for _, id := range trial.Former {
 		evidence.Former.addAll(l.seriesOf(id))
 	}
@@ -86,8 +86,8 @@ func (l *Ledger) Note(state *fsm.State, nowMs uint64, v fsm.Instance, report api
 
 	figures.New = figures.New.plus(added)
 	figures.isJudged = figures.isJudged || verdict.IsJudged
-	if trial.IsAlone && evidence.Predecessor.Requests > 0 {
-		figures.Former = evidence.Predecessor
+	if past := evidence.Predecessor.total(); trial.IsAlone && past.Requests > 0 {
+		figures.Former = past
 	}
 	return Finding{Verdict: verdict, Rollout: trial.Rollout}
 }

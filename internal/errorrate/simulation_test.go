@@ -66,7 +66,7 @@ func (p *process) serve(second int64, sharedShare float64) {
 // simulate returns how many instances the release has reached when its rollout fails, or 0 if that succeeds.
 func simulate(random *rand.Rand, load traffic) (reached int) {
 	var former, started []*process
-	var predecessors []Count
+	var predecessors []Series
 	now, troubleAt := int64(0), int64(pastSeconds+random.IntN(instances*minReady))
 	pass := func(seconds int) (isWorse bool) {
 		for range seconds {
@@ -99,7 +99,7 @@ func simulate(random *rand.Rand, load traffic) (reached int) {
 
 	observeSeconds := *observe
 	for reached = 1; reached <= instances; reached++ {
-		predecessors = append(predecessors, former[0].total())
+		predecessors = append(predecessors, former[0].Series)
 		former = former[1:]
 		if pass(drainSeconds) {
 			return reached
