@@ -7,10 +7,12 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/apiview"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/util/secret"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -69,6 +71,54 @@ func hasHiddenBound(r *api.ReconciliationRange) bool {
 	return r != nil && slices.ContainsFunc(slices.Concat(r.From, r.To), isHidden)
 }
 
+// samplesShown returns the samples of a cleanup without the keys that may be secret.
+func (v view) samplesShown(x fsm.Cleanup) (shown []string) {
+	isOfFormerKeys := len(x.Templates) > 0 // the present key of a cache says nothing about them
+	for _, key := range x.Samples {
+		switch {
+		case x.Mapping == "":
+			shown = append(shown, formOfKey(key, x.Patterns))
+		case !isOfFormerKeys && !v.hasSecretKey(x.Mapping):
+			shown = append(shown, secret.MaskKey(key))
+		}
+	}
+	slices.Sort(shown)
+	return slices.Compact(shown)
+}
+
+var partOfKey = regexp.MustCompile(`[^:/]+`)
+
+// formOfKey returns a key with a star for each part that no pattern spells out. Nothing shows whether the key of another program is a secret.
+func formOfKey(key string, patterns []string) string {
+	known := 0
+	for _, pattern := range patterns {
+		if fixed := pattern[:strings.IndexAny(pattern+"*", `*?[\`)]; strings.HasPrefix(key, fixed) {
+			known = max(known, len(fixed))
+		}
+	}
+	return key[:known] + partOfKey.ReplaceAllString(key[known:], "*")
+}
+
+// differencesShown returns the examples of a reconciliation. It masks their values again, because they may have been stored when a
+// secret column counted as harmless.
+func (v view) differencesShown(x fsm.Reconciliation) []api.Difference {
+	record, _ := v.Mapping(x.Mapping)
+	rule, err := new(mapping.Cache).Compile(record.Name, record.Revision, record.Spec, record.Columns)
+	if err != nil || v.hasSecretKey(x.Mapping) {
+		return apiview.Differences(x, true)
+	}
+
+	all := apiview.Differences(x, false)
+	for i := range all {
+		d := &all[i]
+		if !rule.MayShow(d.Expected) || !rule.MayShow(d.Actual) {
+			d.Expected, d.Actual, d.ExpectedAt, d.ActualAt = text.Hidden, text.Hidden, 0, 0
+		}
+		d.ExpectedMember, d.ActualMember = rule.ShowMember(d.Member, d.ExpectedMember), rule.ShowMember(d.Member, d.ActualMember)
+	}
+	return all
+}
+
 var escapedCharacter = regexp.MustCompile(`\\.`)
 
 func hideKeysOfCleanup(x *api.Cleanup) {
@@ -103,8 +153,9 @@ func (v view) keysShown(stored, separator string, isOfTarget bool) string {
 	about, _, hasSeparator := strings.Cut(stored, separator)
 	name := about[strings.LastIndexByte(about, ' ')+1:]
 
+	isSecret := !isOfTarget && v.hasSecretKey(name)
 	switch {
-	case v.showsKeysOf(name) && (isOfTarget || !v.hasSecretKey(name)):
+	case v.showsKeysOf(name) && !isSecret:
 		return stored
 	case hasSeparator:
 		return about + separator + text.Hidden

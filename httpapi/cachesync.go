@@ -35,7 +35,7 @@ func (s *Server) putMapping() operation[json.RawMessage, api.MappingVersion] {
 				next.Residue.Types = nil // only the plan of a cache looks whose keys it would replace
 			}
 			return fsm.PutMapping{Name: c.subject, Source: checked.Source, Sources: checked.Sources, Target: checked.Target, Table: checked.Table, Spec: checked.Spec,
-				Columns: checked.Columns, IfRevision: c.ifMatch, Succession: checked.Succession, MinLevel: mapping.MinLevel(checked.Spec)}, nil
+				Columns: checked.Columns, IfRevision: c.ifMatch, Succession: checked.Succession}, nil
 		},
 		answer: func(r fsm.Result) (api.MappingVersion, int) {
 			return api.MappingVersion{Name: r.Mapping.Name, Revision: r.Mapping.Revision}, http.StatusOK

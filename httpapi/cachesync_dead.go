@@ -20,7 +20,7 @@ func listDead(v view, q *RowListing, p *page) api.DeadLetters {
 		}
 		return further && later
 	})
-	out.Page = p.head()
+	out.Page = p.headOfRows(v)
 	return out
 }
 

@@ -110,7 +110,7 @@ func (s *Server) listEvents(v view, q *eventListing, p *page) api.Events {
 		}
 		return further && later
 	})
-	out.Page = p.head()
+	out.Page = p.headOfRows(v)
 	return out
 }
 

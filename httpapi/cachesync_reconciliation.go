@@ -236,7 +236,7 @@ func findDifferences(v view, id string) (api.Differences, uint64, fsm.Code) {
 	if !ok {
 		return api.Differences{}, 0, fsm.CodeReconciliationNotFound
 	}
-	out := api.Differences{Index: v.Revision(), Differences: apiview.Differences(x, v.hasSecretKey(x.Mapping)), Total: x.Counts.Differences() + x.AllOrphans()}
+	out := api.Differences{Index: v.Revision(), Differences: v.differencesShown(x), Total: x.Counts.Differences() + x.AllOrphans()}
 	return out, 0, ""
 }
 

@@ -2,12 +2,16 @@ package httpapi
 
 import (
 	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
 	"encoding/base64"
 	"net/http"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humagin"
@@ -249,14 +253,37 @@ func textBytes(v reflect.Value) int {
 	return n
 }
 
+// A cursor has the kind of its list, one of these separators, and the key of the last row.
+const (
+	beforePlainKey  = "\x00"
+	beforeSealedKey = "\x01"
+)
+
+// cursorCipher encrypts the secret keys in cursors. Its key lasts as long as the process, which is enough while the leader stays.
+var cursorCipher = sync.OnceValue(func() cipher.AEAD {
+	key := make([]byte, 32)
+	rand.Read(key)
+	block, _ := aes.NewCipher(key) // the key has a valid length
+	aead, _ := cipher.NewGCMWithRandomNonce(block)
+	return aead
+})
+
 // last returns the key of the last row of the previous page, or "" for the first page.
 func (l *Listing) last(kind string) (string, error) {
 	if l.Cursor == "" {
 		return "", nil
 	}
 	b, err := base64.RawURLEncoding.DecodeString(l.Cursor)
-	after, ours := strings.CutPrefix(string(b), kind+"\x00")
-	if err != nil || !ours {
+	after, isOurs := strings.CutPrefix(string(b), kind+beforePlainKey)
+	if sealed, isSealed := strings.CutPrefix(string(b), kind+beforeSealedKey); isSealed {
+		opened, err := cursorCipher().Open(nil, nil, []byte(sealed), nil)
+		if err != nil {
+			return "", invalid("query.cursor", "is from another node or from before a restart; begin again with the first page")
+		}
+		after, isOurs = string(opened), true
+	}
+
+	if err != nil || !isOurs {
 		return "", invalid("query.cursor", "must be the cursor of an earlier answer of this list")
 	}
 	return after, nil
@@ -300,7 +327,21 @@ func (p *page) shown() []string {
 func (p *page) head() api.Page {
 	out := api.Page{Index: p.index}
 	if p.more {
-		out.Cursor = base64.RawURLEncoding.EncodeToString([]byte(p.kind + "\x00" + p.keys[len(p.keys)-1]))
+		out.Cursor = base64.RawURLEncoding.EncodeToString([]byte(p.kind + beforePlainKey + p.keys[len(p.keys)-1]))
+	}
+	return out
+}
+
+// headOfRows is head for a list of events or dead letters, whose cursor must not show a secret key.
+func (p *page) headOfRows(v view) api.Page {
+	out := p.head()
+	if !p.more {
+		return out
+	}
+
+	last := p.keys[len(p.keys)-1]
+	if cache, _, _ := strings.Cut(last, "\x00"); v.hasSecretKey(cache) {
+		out.Cursor = base64.RawURLEncoding.EncodeToString(cursorCipher().Seal([]byte(p.kind+beforeSealedKey), nil, []byte(last), nil))
 	}
 	return out
 }

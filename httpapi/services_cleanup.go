@@ -13,7 +13,6 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
-	"github.com/quiescehq/quiesce/internal/util/secret"
 )
 
 func (s *Server) newCleanup() operation[api.NewCleanup, api.CleanupID] {
@@ -143,14 +142,7 @@ func cleanupOf(v view, x fsm.Cleanup) api.Cleanup {
 	out := api.Cleanup{ID: x.ID, Target: x.Target, Patterns: x.Patterns, Service: x.Service, DryRun: x.DryRun, Reason: x.Reason, State: string(x.State), Why: x.Why,
 		Pattern: x.Pattern, Scanned: x.Scanned, Matched: x.Matched, Removed: x.Removed, Spared: x.Spared, AgeMs: v.since(x.CreatedAt), Index: x.Index}
 
-	// The present key of a cache says nothing about its former templates.
-	if x.Mapping != "" && (len(x.Templates) > 0 || v.hasSecretKey(x.Mapping)) {
-		x.Samples = nil
-	}
-	for _, key := range x.Samples { // a pattern can match the keys of any program
-		out.Samples = append(out.Samples, secret.MaskKey(key))
-	}
-
+	out.Samples = v.samplesShown(x)
 	if x.State == fsm.CleanupWaiting {
 		out.DueInMs = v.until(x.DueAt)
 	}

@@ -85,7 +85,7 @@ type MappingColumn struct {
 	String bool   `json:"string,omitempty" doc:"Write a number as a string, for readers that would round it"`
 	Binary string `json:"binary,omitempty" enum:"hex,base64" doc:"Form of binary values"`
 	Mask   bool   `json:"mask,omitempty" doc:"Never show its values"`
-	Format string `json:"format,omitempty" enum:"bool,iso8601,unix_ms,uuid,rfc3339,bool_or_number" doc:"Form of its values; default: as the server prints them. Times are in the mapping's zone"`
+	Format string `json:"format,omitempty" enum:"bool,iso8601,unix_ms,uuid,rfc3339" doc:"Form of its values; default: as the server prints them. Times are in the mapping's zone"`
 }
 
 // MappingCondition is one condition on a row.

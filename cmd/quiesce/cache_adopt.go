@@ -217,7 +217,7 @@ const (
 	ignoreChangesUsage   = "columns whose changes remove no key, such as a counter, separated by commas"
 	keepUsage            = "keys without a row that are not cached rows, such as 'user:next_id' or 'user:lock:*', separated by commas; can be repeated, and '' drops the earlier ones"
 	acceptSpellingsUsage = "accept that a key stays stale if it spells its row in another case than MySQL does"
-	readerZoneUsage      = "time zone in which your application reads DATETIME columns, such as Asia/Shanghai"
+	readerZoneUsage      = "time zone in which your application reads DATETIME columns, such as Asia/Shanghai (default that in the address of MySQL)"
 )
 
 // addsPrefix reports whether the cache gets a prefix that it does not have yet.

@@ -185,10 +185,13 @@ func (c *cli) openOnce(ctx context.Context, asked onceAsked, p *onceServers) (er
 	return p.probe(ctx)
 }
 
-// takeZone gives the mapping the zone that a node would take from the same address, unless the mapping or --zone names one.
+// takeZone sets the mapping's zone from the address in --mysql, as a node would. It does nothing if the mapping or --zone names a zone.
 func (c *cli) takeZone(ctx context.Context, p *onceServers) error {
 	if p.spec.Zone != "" || (p.forms != nil && p.forms.Zone != nil) {
 		return nil
+	}
+	if p.spec.Mode == mapping.Invalidate {
+		p.spec.Zone = mapping.ReadersZone(p.source.Zone())
 	}
 	if err := p.spec.TakeZone(p.source.Zone(), p.columns); err != nil {
 		return usage("%w", err)
@@ -217,8 +220,9 @@ func (c *cli) connect(asked onceAsked, p *onceServers) (err error) {
 	}
 	parsed, _ := mysql.ParseAddress(dsn) // Open has accepted it
 
-	// The times that an application has cached are compared as the mapping and --zone say.
-	if parsed.Zone != "" && cmp.Or(p.spec.Mode, mapping.Invalidate) == mapping.Invalidate {
+	// The times that an application has cached are compared without a zone if the address has one such as Local.
+	isZoneUnclear := !mapping.IsUTC(parsed.Zone) && mapping.ReadersZone(parsed.Zone) == ""
+	if isZoneUnclear && p.spec.Mode == mapping.Invalidate {
 		parsed.Ignored = append(parsed.Ignored, "its time zone")
 	}
 	c.noteIgnored("--mysql", parsed.Ignored)

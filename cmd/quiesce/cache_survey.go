@@ -173,7 +173,7 @@ func fileAdvice(r staleness.Report, file string) []string {
 }
 
 func (c *cli) checkStaleness(ctx context.Context, places onceAsked, options staleness.Options) (staleness.Report, error) {
-	servers := onceServers{spec: mapping.Spec{Source: "mysql", Target: "redis"}}
+	servers := onceServers{spec: mapping.Spec{Source: "mysql", Target: "redis", Mode: mapping.Invalidate}}
 	defer func() { _ = servers.close() }() // everything was read
 	if err := c.connect(places, &servers); err != nil {
 		return staleness.Report{}, err

@@ -12,12 +12,11 @@ func TestFormat_WritesValuesAsApplicationsReadThem(t *testing.T) {
 	id.KeyPart = 1
 	for _, c := range []struct{ columnType, format, cell, want string }{
 		{"tinyint(1)", FormatBool, "0", "false"},
-		{"tinyint(1)", FormatBool, "-2", "true"},
+		{"tinyint(1)", FormatBool, "1", "true"},
+		{"tinyint(1)", FormatBool, "2", "2"},
+		{"tinyint(1)", FormatBool, "-1", "-1"},
+		{"int", FormatBool, "1709208000", "true"},
 		{"bit(1)", FormatBool, "1", "true"},
-		{"tinyint(1)", FormatBoolOrNumber, "0", "false"},
-		{"tinyint(1)", FormatBoolOrNumber, "1", "true"},
-		{"tinyint(1)", FormatBoolOrNumber, "2", "2"},
-		{"tinyint(1)", FormatBoolOrNumber, "-1", "-1"},
 		{"datetime", FormatISO8601, "2024-02-29 23:59:58", `"2024-02-29T23:59:58Z"`},
 		{"timestamp(6)", FormatISO8601, "2024-02-29 23:59:58.000100", `"2024-02-29T23:59:58.000100Z"`},
 		{"date", FormatISO8601, "2024-02-29", `"2024-02-29"`},
@@ -39,6 +38,32 @@ func TestFormat_WritesValuesAsApplicationsReadThem(t *testing.T) {
 			if c.want == "" && !errors.Is(err, ErrUnrenderable) || c.want != "" && string(w.Value) != want {
 				t.Errorf("%+v in %s: %s, %v", c, encoding, w.Value, err)
 			}
+		}
+	}
+}
+
+func TestFollow_StopsBeforeAnotherTypeTurnsNumbersIntoTrue(t *testing.T) {
+	t.Parallel()
+	columnsWith := func(columnType string) []Column {
+		id := NewColumn("id", "int", false)
+		id.KeyPart = 1
+		return []Column{id, NewColumn("v", columnType, true)}
+	}
+
+	for _, c := range []struct {
+		format, was, is string
+		wantsStop       bool
+	}{
+		{FormatBool, "tinyint(1)", "tinyint", true},
+		{FormatBool, "tinyint(1)", "int", true},
+		{FormatBool, "tinyint(1)", "tinyint(1) unsigned", false},
+		{FormatBool, "int", "bigint", false},
+		{"", "tinyint(1)", "int", false},
+	} {
+		spec := Spec{Source: "s", Target: "c", Table: "t", PrimaryKey: []string{"id"}, Key: "k:{id}", Mode: WriteThrough, Encoding: JSON,
+			Columns: []ColumnSpec{{Name: "v", Format: c.format}}}
+		if got := spec.Follow(columnsWith(c.was), columnsWith(c.is)).Changed; (got != "") != c.wantsStop {
+			t.Errorf("%+v: got the reason %q", c, got)
 		}
 	}
 }

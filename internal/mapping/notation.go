@@ -19,7 +19,7 @@ var (
 func (m *Mapping) Quotes(column int) bool {
 	c := &m.spec.Columns[column]
 	if c.Format != "" {
-		return c.String || (!isBool(c.Format) && c.Format != FormatUnixMs)
+		return c.String || (c.Format != FormatBool && c.Format != FormatUnixMs)
 	}
 	switch m.columns[column].Kind {
 	case KindInteger, KindDecimal, KindFloat, KindDouble, KindBit:
@@ -34,9 +34,8 @@ func (m *Mapping) Quotes(column int) bool {
 func (m *Mapping) CouldWrite(column int, text []byte) bool {
 	c := m.columns[column]
 	switch spec := m.spec.Columns[column]; {
-	case isBool(spec.Format):
-		isOtherNumber := spec.Format == FormatBoolOrNumber && isNumber(text) && string(text) != "0" && string(text) != "1"
-		return string(text) == "true" || string(text) == "false" || isOtherNumber
+	case spec.Format == FormatBool:
+		return string(text) == "true" || string(text) == "false" || c.keepsNumber(text)
 	case spec.Format == FormatUnixMs:
 		return isNumber(text)
 	case spec.Format == FormatUUID:

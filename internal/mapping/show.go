@@ -5,7 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -118,6 +121,59 @@ func (m *Mapping) showJSON(value []byte) string {
 		}
 	}
 	return string(append(b, '}'))
+}
+
+var (
+	withoutContent = regexp.MustCompile(`^(|null|\*\*\*|\(\w+\)|\(\d+ bytes, digest \w+\))$`)
+	shownField     = regexp.MustCompile(`(?:^| )([^ =]+)=(\S*)`)
+)
+
+// MayShow reports whether a stored text of [Mapping.ShowDifference] or [Mapping.ShowActual] masks all that the mapping masks now.
+// If the table has a secret, that is false for a text whose beginning was cut off, because it may begin within the secret.
+func (m *Mapping) MayShow(stored string) bool {
+	switch {
+	case !m.hasMask(), withoutContent.MatchString(stored):
+		return true
+	case m.single():
+		return !m.Masks()
+	case strings.HasPrefix(stored, "…"): // see text.Around
+		return false
+	case m.spec.Encoding == Hash:
+		fields := shownField.FindAllStringSubmatch(stored, -1)
+		isUnmasked := func(field []string) bool { return m.hides(field[1]) && !strings.HasPrefix(masked, field[2]) }
+		return len(fields) > 0 && strings.HasPrefix(stored, fields[0][1]) && !slices.ContainsFunc(fields, isUnmasked)
+	}
+	return m.mayShowJSON(stored)
+}
+
+// mayShowJSON also accepts an object whose end was cut off.
+func (m *Mapping) mayShowJSON(stored string) bool {
+	members := json.NewDecoder(strings.NewReader(stored))
+	if t, _ := members.Token(); t != json.Delim('{') {
+		return false
+	}
+
+	for members.More() {
+		name, err := members.Token()
+		if err == nil {
+			value := strings.TrimPrefix(stored[members.InputOffset():], ":")
+			const maskedText = `"` + masked + `"`
+			if m.hides(fmt.Sprint(name)) && !strings.HasPrefix(maskedText, value[:min(len(value), len(maskedText))]) {
+				return false
+			}
+			err = members.Decode(new(json.RawMessage))
+		}
+		if err != nil {
+			return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		}
+	}
+	return true
+}
+
+// ShowMember returns the stored value of a member or field, or a mask if the mapping masks it now.
+func (m *Mapping) ShowMember(name, stored string) string {
+	isMasked := strings.Trim(stored, `"`) == masked
+	return choose(m.hasMask() && m.hides(name) && stored != "" && !isMasked, masked, stored)
 }
 
 // opaque returns a text by which two values can be compared, but not read.

@@ -22,7 +22,8 @@ func (s Spec) UsesZone(columns []Column) bool {
 	isLocalTime := func(table, name, format string) bool {
 		return slices.ContainsFunc(columns, func(c Column) bool {
 			isOfTable := c.Table == table || (c.Table == "" && table == s.Table)
-			isMoment := c.Base() == "datetime" || (c.Base() == "date" && format != FormatISO8601) // that format leaves a date as it is
+			becomesMidnight := c.Base() == "date" && format != FormatISO8601 // that format leaves a date as it is
+			isMoment := c.Base() == "datetime" || becomesMidnight
 			return isOfTable && strings.EqualFold(c.Name, name) && isMoment
 		})
 	}
@@ -30,7 +31,8 @@ func (s Spec) UsesZone(columns []Column) bool {
 		return slices.ContainsFunc(cached, func(c ColumnSpec) bool { return c.Format != "" && isLocalTime(table, c.Name, c.Format) })
 	}
 
-	uses := formats(s.Table, s.Columns) || (s.Group != nil && isLocalTime(s.Table, s.Group.Score, ""))
+	scoresByLocalTime := s.Group != nil && isLocalTime(s.Table, s.Group.Score, "")
+	uses := formats(s.Table, s.Columns) || scoresByLocalTime
 	for _, e := range s.Embed {
 		uses = uses || formats(e.Table, e.Columns)
 	}
@@ -49,7 +51,8 @@ func WritesUTC(storedSpec, storedColumns []byte) bool {
 	return IsUTC(spec.Zone) && spec.UsesZone(columns)
 }
 
-// TakeZone gives the specification the zone in the address of its source, if it needs a zone and names none.
+// TakeZone sets the specification's zone to the zone in its source's address, if its values depend on a zone and it names none.
+// An error means that the address's zone has no single meaning, so the user must name one.
 func (s *Spec) TakeZone(ofAddress string, columns []Column) error {
 	if s.Zone != "" || IsUTC(ofAddress) || !s.UsesZone(columns) {
 		return nil
@@ -60,6 +63,13 @@ func (s *Spec) TakeZone(ofAddress string, columns []Column) error {
 	}
 	s.Zone = ofAddress
 	return nil
+}
+
+// ReadersZone returns the zone of an address as the one in which an application reads times, or "" if it is UTC or has no single
+// meaning, as Local has none.
+func ReadersZone(ofAddress string) string {
+	_, err := zone.Load(ofAddress)
+	return choose(err == nil && !IsUTC(ofAddress), ofAddress, "")
 }
 
 // resolveZone returns nil if the specification has no zone, or a wrong one.

@@ -1,6 +1,8 @@
 package firstuse
 
 import (
+	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -48,6 +50,54 @@ func TestZone_OfAFileAndAnAddressIsTheSameInEveryCommand(t *testing.T) {
 	u.want("quiesce export > all.yaml && quiesce diff -f all.yaml", 0, "Nothing to change")
 	u.want("quiesce cache rm former --keys --yes && quiesce apply -f all.yaml --yes", 0)
 	u.wantValue("former:1", utc)
+}
+
+func TestZone_OfAnAddressMakesNoCorrectKeyOfAnApplicationStale(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.exec(`CREATE TABLE shop.events (id INT PRIMARY KEY, name TEXT, at DATETIME)`)
+
+	// London has UTC in winter, so only some of the values suggest another zone.
+	for id := 1; id <= 12; id++ {
+		hourInUTC := 12
+		if id >= 4 && id <= 10 {
+			hourInUTC = 11
+		}
+		u.exec(fmt.Sprintf(`INSERT INTO shop.events VALUES (%d, 'event number %[1]d', '2026-%02[1]d-10 12:00:00')`, id))
+		u.redis.Do("SET", fmt.Sprint("event:", id), fmt.Sprintf(`{"id":%d,"name":"event number %[1]d","at":"2026-%02[1]d-10T%d:00:00Z"}`, id, hourInUTC))
+	}
+
+	const survey = `quiesce cache survey --mysql "$M?serverTimezone=Europe/London" --redis "$R" --confirm 10ms`
+	u.Write(t, "events.yaml", `caches: {events: {adopt: ["event:{id}"]}}`)
+	u.want(survey+" --write guessed.yaml && cat guessed.yaml", 0, "event:{id}", "Europe/London")
+	u.want(survey+" -f events.yaml", 0, "event:{id}")
+
+	u.Write(t, "mapping.yaml", `{table: events, key: "event:{id}", primary_key: [id], mode: invalidate, compare: ["event:{id}"], encoding: json,
+  columns: [id, name, at]}`)
+	u.want(`quiesce reconciliation once --mysql "$M?serverTimezone=Europe/London" --redis "$R" -f mapping.yaml --confirm 10ms`, 0, "Europe/London")
+}
+
+func TestMappingApply_RefusesAPatternThatKeepsNothing(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	u := newUser(t)
+	u.exec(`CREATE TABLE shop.carts (id INT PRIMARY KEY)`)
+	u.want(`quiesce-node init --yes --mysql "$M" --redis "$R" --port `+freePort(t), 0)
+	u.start("quiesce-node --config quiesce-node/node.yaml", "ready=true")
+	u.withEnv("quiesce-node")
+
+	for keep, want := range map[string]string{
+		"crat:*":             "fits no template",
+		"cart:9[0-9]":        "write cart:9*",
+		"cart:next,cart:max": "accepted",
+	} {
+		u.Write(t, "carts.yaml", `{source: main, target: cache, table: carts, primary_key: [id], key: "cart:{id}", mode: invalidate, `+
+			`keep: ["`+keep+`"]}`)
+		if got, _ := u.Try(t, "quiesce mapping apply carts -f carts.yaml && echo accepted"); !strings.Contains(got, want) {
+			t.Errorf("keep %s: got %q, want %q in it", keep, got, want)
+		}
+	}
 }
 
 func TestInit_RefusesAPasswordThatItCannotStoreBeforeItCreatesAnything(t *testing.T) {

@@ -1,11 +1,15 @@
 package firstuse
 
 import (
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
@@ -95,6 +99,25 @@ func (s searcher) hideKeysWithPlainNames() {
 	s.run("quiesce cache add lg --key 'lg:{user_id}:{token}'", "lg:{user_id}:{token}")
 	s.run("quiesce cache adopt; quiesce cache adopt -o json", "gates:{token}")
 	s.run("quiesce cache rm lg --keys --yes; quiesce cleanup ls -o json", "lg:*")
+	s.run("quiesce cleanup new --target cache --pattern 'gates*'; quiesce cleanup ls -o json", "some of the keys")
+}
+
+// searchCursor searches the cursor of a list that has at least two rows of sessions, and follows it.
+func (s searcher) searchCursor(list string) {
+	s.t.Helper()
+	path := list + "?mapping=sessions&limit=1"
+	var cursor string
+	harness.Until(s.t, "a second page of "+list, func() bool {
+		var page api.Page
+		must(s.t, json.Unmarshal([]byte(s.Must(s.t, withCurl+"call '"+path+"'")), &page))
+		cursor = page.Cursor
+		return cursor != ""
+	})
+
+	decoded, err := base64.RawURLEncoding.DecodeString(cursor)
+	must(s.t, err)
+	s.search("the cursor of "+list, string(decoded))
+	s.run(withCurl+"call '"+path+"&cursor="+cursor+"'", "[hidden]")
 }
 
 // showHarmlessTwins has tables whose names only resemble those with secret keys.
@@ -164,7 +187,7 @@ func (s searcher) damageKeys() {
 	s.run("quiesce why; quiesce reconciliation ls -o json")
 	s.want(`quiesce reconciliation cancel "$(quiesce reconciliation ls sessions | awk '/approval/ {print $1; exit}')"`, 0)
 
-	for _, key := range []string{"sessions:plum1", "countries:pear1"} {
+	for _, key := range []string{"sessions:plum1", "sessions:plum4", "countries:pear1"} {
 		s.redis.Do("DEL", key)
 		s.redis.Do("LPUSH", key, "plum")
 	}
@@ -172,6 +195,11 @@ func (s searcher) damageKeys() {
 	s.await("quiesce outbox dead ls", 0, "sessions", "pear1")
 	s.run("quiesce cache status sessions", "Row [hidden]")
 	s.run("quiesce cache status countries", "Row pear1")
+	s.searchCursor("/v1/outbox/dead")
+	s.want("quiesce outbox pause --mapping sessions && quiesce outbox dead replay --mapping sessions", 0)
+	s.searchCursor("/v1/outbox/events")
+	s.want("quiesce outbox resume --mapping sessions", 0)
+	s.await("quiesce outbox dead ls", 0, "sessions")
 	s.exec("INSERT INTO shop.sessions VALUES (REPEAT('plum', 150), 1)")
 
 	s.redis.Do("MSET", "t:plum8", "a draft", "member:9", `{"id":9,"draft":true,"password":"plum"}`)

@@ -154,6 +154,22 @@ func TestAdopt_TemplateIsNotSeenIfFewOfItsKeysHaveRows(t *testing.T) {
 	w.await("quiesce cache status products --check", 0) // a query cache need not have a key
 }
 
+func TestAdopt_AliasesOfATypedCacheRaiseNoDoubtAboutATemplate(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	const id = "123e4567-e89b-12d3-a456-426655440000"
+	w.exec(`USE shop; CREATE TABLE page (id VARCHAR(36) COLLATE utf8mb4_bin PRIMARY KEY); INSERT INTO page VALUES ('` + id + `')`)
+
+	// The SDK stores only a header under each other spelling of an id, and no row has that spelling.
+	header := "\xc1Q" + strings.Repeat("\x01", 16)
+	w.set("page:"+id, header+"text")
+	w.set("page:"+strings.ReplaceAll(id, "-", ""), header)
+
+	w.want(`quiesce cache adopt page --target cache --key 'page:{id}' > plan.txt 2>&1 && ! grep 'have no row, so' plan.txt`, 0)
+	w.await("quiesce cache status page --check", 0)
+}
+
 func TestAdopt_TriggersRemoveTheOtherKeysOfAnUnusableRow(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()

@@ -129,8 +129,8 @@ func (m *MySQL) Take(options []Option) error {
 	return nil
 }
 
-// takeZone takes the zone of a driver. Zones that disagree are joined to a name that no zone has, so only a cache that needs a zone
-// is refused.
+// takeZone records the time zone that a driver's option names. If two options disagree, it joins their zones with a comma. That is no
+// valid zone, so a cache that needs a zone is refused, and the address still works for all other caches.
 func (m *MySQL) takeZone(o Option) {
 	switch name := zoneName(o.Value); {
 	case strings.EqualFold(o.Name, "time_zone"): // a variable of MySQL's session, which does not apply to DATETIME values

@@ -43,8 +43,12 @@ func (c Cache) makesNeedless(p proposal) bool {
 // mayBeQuotedBy reports whether the fixed text of a proposal may be a part of one of the cache's secret keys. Nothing shows which parts
 // of a single key are fixed, and a needless proposal is not worth the risk.
 func (c Cache) mayBeQuotedBy(p proposal) bool {
-	isOtherReading := p.key != "" && c.has(p.key) && !slices.Contains(c.Rule.Spec().Templates(), p.Template)
-	return isOtherReading && c.Rule.HasSecretKey() && (p.Keys == 1 || c.makesNeedless(p))
+	isFromOwnKey := p.key != "" && c.has(p.key)
+	isOwnTemplate := slices.Contains(c.Rule.Spec().Templates(), p.Template)
+	if !isFromOwnKey || isOwnTemplate || !c.Rule.HasSecretKey() {
+		return false
+	}
+	return p.Keys == 1 || c.makesNeedless(p)
 }
 
 const nameBytesMax = 56 // leaves room for a number

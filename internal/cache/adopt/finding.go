@@ -160,10 +160,14 @@ func (f *Finding) HadRow(item Item, readable bool) bool {
 // Shown returns a key if it has only the id of its row, and otherwise the template, because it may have an address or a secret.
 // For a person who has asked for private data, it hides only a secret.
 func (f *Finding) Shown(key string, showsPrivate bool) string {
+	if key == f.Template { // it has no column
+		return key
+	}
+
 	id := key[len(f.prefix):]
 	hasOnlyID := f.proposal.hasColumns() && f.proposal.reader.KeyIsPrimary()
-	mayShow := showsPrivate || secret.MayShow(f.Template, id, hasOnlyID)
-	if key != f.Template && (!mayShow || f.proposal.table.hasSecretKey(f.Template)) {
+	isPrivate := !showsPrivate && !secret.MayShow(f.Template, id, hasOnlyID)
+	if isPrivate || f.proposal.table.hasSecretKey(f.Template) {
 		return "a key " + f.Template
 	}
 	return key

@@ -40,7 +40,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 
 	c := fsm.PutCache{Fill: plan.Fills, File: plan.File, Mapping: fsm.PutMapping{Name: plan.Name, Source: checked.Source, Target: checked.Target,
 		Table: checked.Table, Spec: checked.Spec, Columns: checked.Columns, Sources: checked.Sources,
-		IfRevision: plan.Revision, Succession: checked.Succession, MinLevel: mapping.MinLevel(checked.Spec)}}
+		IfRevision: plan.Revision, Succession: checked.Succession}}
 	c.Options.Unchecked = plan.InvalidatesExisting
 	c.AcceptsShards = plan.AcceptsShards
 	c.HasOldKeys = plan.LeavesOldKeys

@@ -153,8 +153,8 @@ func (d *draft) questionSecrets(t valueTable) error {
 	return nil
 }
 
-// howToList says where a column is named so that it is cached. In a file, an embedded table or a parent has a list of its own. The
-// example has the columns that are not withheld, and the further one, which may be "".
+// howToList returns advice on where to list a column so that it is cached. In a file, an embedded table or a parent has its own list
+// of columns, so the advice has an example. The example lists the table's cached columns, and the column further unless that is "".
 func (d *draft) howToList(t valueTable, further string) string {
 	if !d.isEntry || t.prefix == "" {
 		return "list it with the other columns"

@@ -3,7 +3,6 @@ package plan
 import (
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -12,14 +11,11 @@ func isLocalTime(c mapping.Column) bool { return c.Base() == "datetime" || c.Bas
 
 // chooseTypedFormat leaves a column alone whose form somebody has chosen.
 func (t valueTable) chooseTypedFormat(c mapping.Column, spec *mapping.ColumnSpec) {
-	wasBool := slices.ContainsFunc(t.former, func(f mapping.ColumnSpec) bool { return f.Name == c.Name && f.Format == mapping.FormatBool })
 	switch {
 	case spec.Format != "", spec.String, spec.Binary != "":
 	case isLocalTime(c), c.Base() == "timestamp":
 		spec.Format = mapping.FormatRFC3339
-	case strings.HasPrefix(c.Type, "tinyint(1)") && !wasBool: // it can hold 256 numbers
-		spec.Format = mapping.FormatBoolOrNumber
-	case strings.HasPrefix(c.Type, "tinyint(1)"), c.Type == "bit(1)":
+	case c.IsBoolean(), c.Type == "bit(1)":
 		spec.Format = mapping.FormatBool
 	case c.Kind == mapping.KindBinary:
 		spec.Binary = mapping.BinaryBase64
@@ -48,11 +44,14 @@ func (d *draft) completeZone() error {
 	// another zone, which the cache would otherwise take as soon as it needs one.
 	wasUTC := d.old != nil && mapping.IsUTC(d.old.Zone)
 	repeatsUTC := wasUTC && s.Zone == "UTC" && (d.old.Zone == "UTC" || (d.isEntry && !usesZone))
+	followsAddress := d.old == nil || d.old.Zone == d.sourceZone
 	switch {
 	case !mapping.IsUTC(s.Zone):
+	case d.adopt && s.Zone == "" && followsAddress: // without the zone, the application's correct values may look stale
+		s.Zone = mapping.ReadersZone(d.sourceZone)
 	case repeatsUTC, mapping.WritesUTC(d.record.Spec, d.record.Columns):
 		s.Zone = d.old.Zone
-	case mapping.IsUTC(d.sourceZone), s.Mode == mapping.Invalidate:
+	case mapping.IsUTC(d.sourceZone), s.Mode == mapping.Invalidate && !d.adopt:
 		s.Zone = ""
 	default:
 		if err := s.TakeZone(d.sourceZone, columns); err != nil {

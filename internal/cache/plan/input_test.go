@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -115,6 +114,11 @@ func TestZone_ComesFromTheAddressUnlessTheCacheHasOne(t *testing.T) {
 		{"", "Local", "add --typed true", "REFUSED name the zone"},
 		{"apply {typed: true}", "Asia/Shanghai", "apply {typed: true}", ""},
 		{"add --typed true", "Local", "add --typed true", ""},
+		{"", "Europe/London", "adopt --keys u:{id}", "Europe/London"},
+		{"", "Europe/London", "apply {adopt: ['u:{id}']}", "Europe/London"},
+		{"", "Europe/London", "apply {adopt: ['u:{id}'], zone: UTC}", "UTC"},
+		{"", "Local", "adopt --keys u:{id}", ""},
+		{"apply {adopt: ['u:{id}']}", "Europe/London", "apply {adopt: ['u:{id}']}", ""},
 	} {
 		h := &history{world: newWorld(t), excluded: map[string]bool{}}
 		h.users.Columns = append(h.users.Columns, column("born", "datetime"))
@@ -161,24 +165,11 @@ func TestPreview_WarnsOfAnExcludedColumnThatMayHaveBeenDropped(t *testing.T) {
 	}
 }
 
-func TestTyped_WritesNoOtherNumberAsTrueAndLeavesEarlierCachesAlone(t *testing.T) {
+func TestTyped_ChoosesAFormatThatTheLastReleaseKnows(t *testing.T) {
 	t.Parallel()
-	h := &history{world: newWorld(t)}
-	h.users.Columns = append(h.users.Columns, column("state", "tinyint(1)"))
-	const entry = "apply {typed: true}"
-	levelOf := func(line string) int {
-		command, err := h.planner().Command(t.Context(), h.plan(h.request(line)))
-		h.must(err)
-		return fsm.Op{Command: command}.Level()
-	}
-
-	h.wantPlan(entry, mapping.FormatBoolOrNumber, func(s mapping.Spec) any { return s.Columns[len(s.Columns)-1].Format })
-	if typed, plain := levelOf(entry), levelOf("add"); typed != 12 || plain != 0 {
-		t.Errorf("got the levels %d with the format and %d without it, want 12 and 0", typed, plain)
-	}
-
-	h.store(entry, func(s *mapping.Spec, _ *api.CachePlan) { s.Columns[len(s.Columns)-1].Format = mapping.FormatBool })
-	h.wantNoChange(entry)
+	w := newWorld(t)
+	w.users.Columns = append(w.users.Columns, column("state", "tinyint(1)"))
+	w.wantPlan("apply {typed: true}", mapping.FormatBool, func(s mapping.Spec) any { return s.Columns[len(s.Columns)-1].Format })
 }
 
 func TestLists_AreCountedBeforeAnyServerIsAsked(t *testing.T) {

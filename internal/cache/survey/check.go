@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/cache/appfile"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/pause"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
@@ -33,7 +34,7 @@ type Options struct {
 	Source *mysql.Source
 	Target *rediscache.Target
 
-	Zone          string        // in which the application reads times; may be empty
+	Zone          string        // in which the application reads times; default: that of the source's address, if it has one
 	Confirm       time.Duration // for which a difference must last
 	RowsPerSecond uint64
 	All           bool // compare every key
@@ -64,6 +65,7 @@ type check struct {
 
 // Check finds the caches of all tables, and compares their keys with the rows.
 func Check(ctx context.Context, o Options) (report Report, err error) {
+	o.Zone = cmp.Or(o.Zone, mapping.ReadersZone(o.Source.Zone()))
 	c := &check{Options: o, byForm: map[string]uint64{}, usedExclusions: map[string]bool{}}
 	if err := o.Source.Ping(ctx); err != nil {
 		return report, err

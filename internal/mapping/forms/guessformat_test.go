@@ -16,6 +16,30 @@ func TestSameCell_AValueInItsFormatIsEqual(t *testing.T) {
 	}
 }
 
+func TestTrueForAnotherNumber_IsStaleUnlessAnAdoptedApplicationHasWrittenIt(t *testing.T) {
+	t.Parallel()
+	id := mapping.NewColumn("id", "int", false)
+	id.KeyPart = 1
+	spec := mapping.Spec{Source: "s", Target: "c", Table: "t", PrimaryKey: []string{"id"}, Key: "k:{id}", Mode: mapping.WriteIfPresent,
+		Encoding: mapping.JSON, Columns: []mapping.ColumnSpec{{Name: "id"}, {Name: "v", Format: mapping.FormatBool}}}
+	columns := []mapping.Column{id, mapping.NewColumn("v", "tinyint(1)", true)}
+	row := &mapping.Row{Key: []string{"1"}, Values: []mapping.Cell{{Bytes: []byte("1")}, {Bytes: []byte("2")}}}
+	held := mapping.Actual{Type: mapping.TypeString, Value: []byte(`{"id":1,"v":true}`)}
+
+	written, err := mapping.Compile(spec, 1, columns)
+	if err != nil {
+		t.Fatal(err)
+	}
+	verdict, err := written.Compare(row.Key, row, held)
+	if isOfReaders := NewExaminer(written, Rules{}).OfReaders(row.Key, row, held); verdict != mapping.Stale || isOfReaders || err != nil {
+		t.Errorf("got %v, %v, of readers: %t; want a stale value of the cache's own, which a repair rewrites", verdict, err, isOfReaders)
+	}
+
+	if got := (Rules{}).compareMember(columns[1], spec.Columns[1], row.Values[1], valueOf([]byte("true"))); got == memberDiffers {
+		t.Errorf("in an adopted cache, got the outcome %v, want no difference", got)
+	}
+}
+
 func TestGuess_ProposesTheFormatOfTheCachedValue(t *testing.T) {
 	t.Parallel()
 	id := mapping.NewColumn("id", "int", false)

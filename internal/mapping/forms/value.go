@@ -99,7 +99,7 @@ func saysNull(c mapping.Column, s string) bool {
 // booleans.
 func numberOf(c mapping.Column, v value) string {
 	if v.kind == boolean || v.kind == text && v.bare {
-		if strings.HasPrefix(strings.ToLower(c.Type), "tinyint(1)") || c.Kind == mapping.KindBit && c.Bits == 1 {
+		if c.IsBoolean() || (c.Kind == mapping.KindBit && c.Bits == 1) {
 			switch v.text {
 			case "true", "True":
 				return "1"

@@ -1,0 +1,27 @@
+package mapping
+
+import "testing"
+
+func TestKeeps_ProtectsTheItemsOfAStoredListAndKeysWithAComma(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		template, entry string
+		wantKept        map[string]bool
+	}{
+		{"u:{a}", "u:next,u:lock", map[string]bool{"u:next": true, "u:lock": true, "u:next,u:lock": true, "u:1": false}},
+		{"u:{a}", "u:cart:*, *:lock", map[string]bool{"u:cart:1": true, "u:1:lock": true, "u:1": false}},
+		{"u:{a}", "u:next u:lock", map[string]bool{"u:next": true, "u:lock": true}},
+		{"u:{a}", "other:next,u:lock", map[string]bool{"u:lock": true, "u:1": false}},
+		{"u:{a}", "u:Lee,*", map[string]bool{"u:Lee,Ann": true, "u:Ann": false}},
+		{"u:{a}", "u:Ann *", map[string]bool{"u:Ann Lee": true, "u:Ann": false, "u:Bo": false}},
+		{"u:{a},{b}", "u:0,*.org", map[string]bool{"u:0,a.org": true, "u:1,a.org": false}},
+		{"u:{a},{b}", "u:0,1,u:0,2", map[string]bool{"u:0,1": true, "u:0,2": true, "u:0,3": false}},
+	} {
+		spec := Spec{Key: c.template, Keep: []string{c.entry}}
+		for key, want := range c.wantKept {
+			if got := spec.Keeps(key); got != want {
+				t.Errorf("template %s with keep %q: Keeps(%q) = %t, want %t", c.template, c.entry, key, got, want)
+			}
+		}
+	}
+}
