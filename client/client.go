@@ -65,6 +65,7 @@ type Client struct {
 	nudges         *nudger
 	barriers       *barrierQueues
 	keeper         *keeper
+	candidacies    candidacies
 	local          *localLocks   // nil unless Join has found no cluster in development
 	owners         atomic.Uint64 // last one drawn
 	reclaims       chan struct{} // limits the goroutines of reclaim

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"sync"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -27,12 +28,17 @@ type Election struct {
 // It logs and retries whatever an operator can fix, such as a refused access token. It fails only if ctx ends, the instance
 // or the session has ended, or the arguments are invalid. With NoWait, WaitAtMost or FailOnDeadlock, it fails as those say.
 // A Client without a Logger returns every refusal, because nobody would learn why it waits.
+//
+// It also fails if the access token lacks the permission for an election in which this Client has never been a candidate. That is
+// rather a mistake of a new release, whose rollout should fail.
 func (e *Election) Campaign(ctx context.Context, value string, opts ...LockOption) (*Leadership, error) {
-	opts = append(slices.Clip(opts), Value(value))
+	candidacies := &e.locking.client.candidacies
+	opts = append(slices.Clip(opts), Value(value), alsoOnQueued(func() { candidacies.add(e.name) }))
 	var warnings sparse
 	for {
 		l, err := e.locking.Lock(ctx, e.name, opts...)
 		if err == nil {
+			candidacies.add(e.name)
 			return &Leadership{l}, nil
 		}
 		if !e.mayTryAgain(ctx, err, opts) {
@@ -54,7 +60,8 @@ func (e *Election) mayTryAgain(ctx context.Context, err error, opts []LockOption
 	o, _ := c.lockOptions(ctx, opts) // err has the same error
 	isCallersChoice := o.limited || errors.As(err, new(*DeadlockError))
 	leadsAlready := o.owned && errors.Is(err, refusal(api.CodeLockHeld))
-	isCallersMistake := leadsAlready || errors.Is(err, ErrLockOptions) || invalidRequest(err)
+	wasNeverAllowed := errors.Is(err, refusal(api.CodeForbidden)) && !c.candidacies.mayHave(e.name)
+	isCallersMistake := leadsAlready || wasNeverAllowed || errors.Is(err, ErrLockOptions) || invalidRequest(err)
 	isOver := ctx.Err() != nil || c.life.Err() != nil || errors.Is(err, ErrStopping)
 	if isCallersChoice || isCallersMistake || isOver || c.silent || c.local != nil {
 		return false
@@ -66,6 +73,34 @@ func (e *Election) mayTryAgain(ctx context.Context, err error, opts []LockOption
 	}
 	lease, err := e.locking.current()
 	return err == nil && lease.err() == nil
+}
+
+// candidaciesMax is the largest number of elections that a Client remembers.
+const candidaciesMax = 1024
+
+// candidacies has the elections in which the cluster has accepted a Client as a candidate. They belong to the Client, because a loop
+// may ask for a new Election each time.
+type candidacies struct {
+	mu    sync.Mutex
+	names map[string]bool
+}
+
+func (c *candidacies) add(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.names == nil {
+		c.names = map[string]bool{}
+	}
+	if len(c.names) < candidaciesMax {
+		c.names[name] = true
+	}
+}
+
+// mayHave reports whether a name was added. Once the limit is reached, any name may have been.
+func (c *candidacies) mayHave(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.names[name] || len(c.names) == candidaciesMax
 }
 
 // Leader returns the present leader. See [Client.Leader].

@@ -24,8 +24,8 @@ const eventBytes = 64 << 10
 // Observe iterates over the leaders of an election: first the present one, or a Leader without a session if there is
 // none, then each change. If changes follow each other quickly, only the last one is certain to be seen. Observe
 // reconnects when nodes fail, and waits while none can be reached. It logs and retries a refusal that an operator can
-// fix. It ends when the loop does, or with an error: the end of ctx, or an invalid name. A Client without a Logger
-// ends with every refusal, because nobody would learn why it waits.
+// fix. It ends when the loop does, or with an error: the end of ctx, an invalid name, or a missing permission before
+// the first leader. A Client without a Logger ends with every refusal, because nobody would learn why it waits.
 //
 //	for leader, err := range c.Observe(ctx, "scheduler") {
 //		if err != nil {
@@ -43,6 +43,7 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 		var warnings sparse
 		for attempt := 1; ; attempt++ {
 			err := o.stream(ctx)
+			wasNeverAllowed := o.last == nil && errors.Is(err, refusal(api.CodeForbidden))
 			var refused *Error
 			switch {
 			case o.left:
@@ -51,7 +52,7 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 				yield(Leader{}, fmt.Errorf("observe %q: %w", election, context.Cause(ctx)))
 				return
 			case errors.As(err, new(*failure)):
-			case c.silent, invalidRequest(err), !errors.As(err, &refused), isTooLong(refused):
+			case c.silent, wasNeverAllowed, invalidRequest(err), !errors.As(err, &refused), isTooLong(refused):
 				yield(Leader{}, fmt.Errorf("observe %q: %w", election, err))
 				return
 			case warnings.next(unheardEvery) > 0:

@@ -78,6 +78,19 @@ func FailOnDeadlock() LockOption { return func(o *lockOptions) { o.failOnDeadloc
 // an outage that interrupted its wait from a cluster that it has never reached. f must not block.
 func OnQueued(f func()) LockOption { return func(o *lockOptions) { o.onQueued = f } }
 
+// alsoOnQueued is OnQueued without replacing the caller's function.
+func alsoOnQueued(f func()) LockOption {
+	return func(o *lockOptions) {
+		callers := o.onQueued
+		o.onQueued = func() {
+			f()
+			if callers != nil {
+				callers()
+			}
+		}
+	}
+}
+
 func (c *Client) lockOptions(ctx context.Context, opts []LockOption) (lockOptions, error) {
 	var o lockOptions
 	for _, opt := range opts {

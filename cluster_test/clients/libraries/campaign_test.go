@@ -132,3 +132,38 @@ func TestCampaign_SurvivesARotatedTokenARestoreAndTheReplacementOfALostCluster(t
 	restore(backup, url.Values{"reason": {"test"}, "foreign": {"true"}})
 	awaitLeader(t, jobs, leader)
 }
+
+func TestCampaign_ThatItsTokenNeverAllowedFailsTheRollout(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	shell := c.Shell()
+	shell.Must(t, "quiesce token new web use:web >token && quiesce service set web --min-ready 3s")
+	source, err := token.File(shell.Dir + "/token")
+	must(t, err)
+
+	run := func(election string) <-chan int {
+		app, err := client.Join("web", client.With(c.By(source).Config()), client.Signals(nil), client.LameDuck(0), client.Logger(harness.Logger(t)))
+		must(t, err)
+		t.Cleanup(app.Close)
+		must(t, app.Go("job", func(ctx context.Context) error {
+			_, err := app.Election(election).Campaign(ctx, "")
+			return err
+		}, client.Essential()))
+
+		code := make(chan int, 1)
+		go func() { code <- app.Run() }()
+		return code
+	}
+	former := run("web/job")
+	harness.Until(t, "an available instance", func() bool {
+		return strings.Contains(shell.Must(t, "quiesce service show web -o json"), `"available": 1`)
+	})
+
+	rollout := shell.Start(t, "quiesce rollout new --service web --start --watch")
+	<-former
+	run("billing/job")
+	if code := rollout.Wait(t, patient); code != 77 || !strings.Contains(rollout.Output(), "job failed") {
+		t.Errorf("the rollout has the exit code %d, want 77 and the failed job", code)
+	}
+}

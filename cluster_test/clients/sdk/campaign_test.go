@@ -24,13 +24,17 @@ func TestCampaign_OutlastsARefusalThatAnOperatorCanEnd(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				cluster, log := start(t), &heard{}
 				app := join(t, cluster, client.Logger(slog.New(slog.NewTextHandler(log, nil))))
+				leadership, err := app.Election("e").Campaign(t.Context(), "")
+				must(t, err)
+				must(t, leadership.Resign(t.Context()))
+
 				cluster.FailNext(math.MaxInt32, code, "/v1/batch")
 				if _, err := app.Election("e").Campaign(t.Context(), "", client.NoWait()); !errors.Is(err, &client.Error{Code: code}) {
 					t.Errorf("with NoWait, Campaign returns %v, want the refusal", err)
 				}
 
 				time.AfterFunc(90*time.Second, cluster.ClearFaults)
-				_, err := app.Election("e").Campaign(t.Context(), "")
+				_, err = app.Election("e").Campaign(t.Context(), "")
 				must(t, err)
 				if n := strings.Count(log.text.String(), "cannot campaign"); n != 2 || !log.has(string(code))() {
 					t.Errorf("the log has %d warnings, want the refusal once a minute: %s", n, log.text.String())
@@ -38,6 +42,38 @@ func TestCampaign_OutlastsARefusalThatAnOperatorCanEnd(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestElection_ReturnsAMissingPermissionOnlyIfItNeverHadIt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		cluster := start(t)
+		app := join(t, cluster)
+		_, err := app.Election("followed").Campaign(t.Context(), "")
+		must(t, err)
+
+		// Another client has only waited in the queue.
+		follower, wasQueued := join(t, cluster, client.Name("follower")), false
+		_, err = follower.Election("followed").Campaign(within(t, time.Second), "", client.OnQueued(func() { wasQueued = true }))
+		if !errors.Is(err, client.ErrLockBusy) || !wasQueued {
+			t.Fatalf("the follower has got %v, and has heard of its place in the queue: %t", err, wasQueued)
+		}
+		time.Sleep(time.Second) // in which it leaves the queue
+
+		cluster.FailNext(math.MaxInt32, api.CodeForbidden, "/v1/batch", "/v1/elections/observe")
+		for call, c := range map[string]struct {
+			err   error
+			waits bool
+		}{
+			"a new campaign":        {errOf(follower.Election("new").Campaign(within(t, time.Minute), "")), false},
+			"a new observer":        {firstError(follower.Client().Observe(within(t, time.Minute), "new")), false},
+			"a follower's campaign": {errOf(follower.Election("followed").Campaign(within(t, time.Minute), "")), true},
+		} {
+			if !errors.Is(c.err, &client.Error{Code: api.CodeForbidden}) || errors.Is(c.err, context.DeadlineExceeded) != c.waits {
+				t.Errorf("%s returns %v, want the refusal, after waiting: %t", call, c.err, c.waits)
+			}
+		}
+		cluster.ClearFaults()
+	})
 }
 
 func TestCampaign_EndsWithItsContextItsInstanceOrItsOwnMistake(t *testing.T) {
