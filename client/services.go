@@ -225,6 +225,7 @@ func (a *App) Close() {
 		at := a.present.Load()
 		at.stopping.end(ErrClosed)
 		at.work.end(ErrClosed)
+		at.cutoff.end(ErrClosed)
 		if !at.background.over() { // otherwise a drain has waited for it
 			at.background.end(ErrClosed)
 			ctx, cancel := context.WithTimeout(context.Background(), closeFor)

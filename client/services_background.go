@@ -45,7 +45,7 @@ func newBackground(a *App) *background {
 // Go runs background work, such as the reader of a queue. Its context ends in phase consumers, which waits for it. If
 // it does not return then, or returns an error other than its context's, the exit code is ExitLeftovers. An earlier
 // error or panic is logged and the instance continues, unless the work is Essential. If the drain is undone, the work
-// is started again.
+// is started again. Work that a drain should let finish uses [App.Cutoff].
 //
 // ErrStopping means that the phase has begun, ErrConfig that 1,000 are running.
 func (a *App) Go(name string, run func(ctx context.Context) error, opts ...GoOption) error {

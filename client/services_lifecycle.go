@@ -10,17 +10,18 @@ type lifecycle struct {
 	streams    *ending       // ends when phase lameduck begins: App.Stream
 	work       *ending       // ends when phase reject begins: App.Context, and streams that began after phase lameduck
 	background *ending       // ends when phase consumers begins: App.Go
+	cutoff     *ending       // ends when phase consumers can wait no longer: App.Cutoff
 	undone     chan struct{} // closed when the drain was undone
 }
 
 func newLifecycle() *lifecycle {
 	return &lifecycle{stopping: newEnding(), draining: make(chan struct{}), streams: newEnding(),
-		work: newEnding(), background: newEnding(), undone: make(chan struct{})}
+		work: newEnding(), background: newEnding(), cutoff: newEnding(), undone: make(chan struct{})}
 }
 
 func (l *lifecycle) renewed() *lifecycle {
 	next := &lifecycle{stopping: l.stopping.renewed(), draining: l.draining, streams: l.streams.renewed(),
-		work: l.work.renewed(), background: l.background.renewed(), undone: make(chan struct{})}
+		work: l.work.renewed(), background: l.background.renewed(), cutoff: l.cutoff.renewed(), undone: make(chan struct{})}
 	if l.begun() {
 		next.draining = make(chan struct{})
 	}
@@ -52,6 +53,12 @@ func (a *App) Closed() <-chan struct{} { return a.life.Done() }
 // background work that starts new tasks. Work that must be finished belongs into Flush, which has another context. If
 // the drain is undone, the context stays ended, and Context returns a new one. [App.Go] restarts its work by itself.
 func (a *App) Context() context.Context { return a.present.Load().work.ctx }
+
+// Cutoff returns a context for background work that should be finished rather than interrupted, such as one run of a scheduled job. It
+// ends only when a drain can wait no longer for the functions of [App.Go], which leaves them up to two seconds to return. A drain without
+// a deadline, such as that of a rollout, waits until they have returned. Call it for each piece of work, because it may return a new
+// context after a drain was undone.
+func (a *App) Cutoff() context.Context { return a.present.Load().cutoff.ctx }
 
 // serving reports whether the instance accepts new traffic.
 func (a *App) serving() bool {

@@ -89,8 +89,17 @@ func (d *drain) cancelRequests() {
 	d.servers.hasten(time.Now().Add(time.Until(end) / 2)) // the other half is for the handler
 }
 
+// endBackground tells the background work to end, and waits for it. It cuts off work that takes too long early enough for it to return.
 func (d *drain) endBackground(ctx context.Context) (int, error) {
-	d.app.present.Load().background.end(d.why)
+	at := d.app.present.Load()
+	at.background.end(d.why)
+
+	patient, cancel := d.pace.context(ctx, inOrder)
+	defer cancel()
+	_, _ = d.app.background.wait(patient) // the next wait returns the result
+	if !d.wasUndone() {
+		at.cutoff.end(d.why)
+	}
 	return d.app.background.wait(ctx)
 }
 

@@ -1,8 +1,10 @@
 package libraries
 
 import (
+	"encoding/binary"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -150,6 +152,81 @@ func TestCronExample_DoesEachRunOnceAndNoneAfterSIGTERM(t *testing.T) {
 	for due := began.Unix() + 1; due <= last; due++ {
 		if runs[due] > 1 || (runs[due] == 0 && !schedulersMaySkip) {
 			t.Errorf("the run for %s has happened %d times", time.Unix(due, 0).UTC(), runs[due])
+		}
+	}
+}
+
+func TestCronExample_FinishesItsRunInARolloutAndEndsItInTimeAfterSIGTERM(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t)
+	nodes := harness.Start(t, harness.Options{Nodes: 1})
+	nodes.Shell().Must(t, "quiesce service set shop --min-ready 1s")
+	program := harness.Build(t, "", cronExample)
+	startRun := func(takes string) *service {
+		s := w.start(program, append(nodes.Env(), "SCHEDULE=*/3 * * * * *", "QUIESCE_GRACE=5s", "REPORT_TAKES="+takes)...)
+		s.AwaitOutput(t, "writing the report")
+		return s
+	}
+
+	// A run takes longer than the whole grace.
+	former := startRun("7s")
+	rollout := nodes.Shell().Start(t, "quiesce rollout new --service shop --start --watch")
+	code := former.Wait(t, patient)
+	if begun, finished := len(runsOf(former)), strings.Count(former.Output(), "finished the report"); code != client.ExitClean || finished != begun {
+		t.Errorf("the instance has finished %d of %d runs, and has the exit code %d", finished, begun, code)
+	}
+
+	next := startRun("1h")
+	if code := rollout.Wait(t, patient); code != 0 {
+		t.Errorf("the rollout has the exit code %d", code)
+	}
+	next.stop(client.ExitLeftovers)
+	if output := next.Output(); !strings.Contains(output, "its last run was not finished") || strings.Contains(output, "still running") {
+		t.Error("want the run to have returned in time, and to count as unfinished")
+	}
+}
+
+// zoneFile returns the path of a time zone that is UTC until a change, and then has an offset. RFC 8536 has the format.
+func zoneFile(t *testing.T, change time.Time, offsetSeconds int32) string {
+	data := append([]byte("TZif"), make([]byte, 16)...)
+	counts := [6]int32{3: 1, 4: 2, 5: 2} // of changes, offsets, and bytes of names
+	for _, part := range []any{counts, int32(change.Unix()), byte(1), [6]byte{}, offsetSeconds, [2]byte{}, []byte("X\x00")} {
+		var err error
+		data, err = binary.Append(data, binary.BigEndian, part)
+		must(t, err)
+	}
+
+	path := filepath.Join(t.TempDir(), "zone")
+	must(t, os.WriteFile(path, data, 0o600))
+	return path
+}
+
+// The clocks of these zones change by four seconds, so that the test need not wait for an hour.
+func TestCronExample_RunsOnceWhenClocksChange(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t)
+	nodes := harness.Start(t, harness.Options{Nodes: 1})
+	program := harness.Build(t, "", cronExample)
+
+	// Both instances take locks of the same job, so their runs are due at different times.
+	start := time.Now().UTC().Truncate(time.Second)
+	change := start.Add(15 * time.Second)
+	startWith := func(offsetSeconds int32, shown time.Time) *service {
+		return w.start(program, append(nodes.Env(), "TZ="+zoneFile(t, change, offsetSeconds), "SCHEDULE="+shown.Format("5 4 15 * * *"))...)
+	}
+	repeated := change.Add(-2 * time.Second)
+	due := map[*service]time.Time{startWith(-4, repeated): repeated, startWith(4, change.Add(2*time.Second)): change}
+	if time.Now().After(repeated) {
+		t.Skip("the instances have started too late for the change")
+	}
+
+	time.Sleep(time.Until(change.Add(4 * time.Second))) // by then, a second run would have begun
+	for s, want := range due {
+		s.AwaitOutput(t, "writing the report")
+		if got := runsOf(s); len(got) != 1 || !got[0].Equal(want) {
+			t.Errorf("got runs at %v, want one at %s", got, want)
 		}
 	}
 }

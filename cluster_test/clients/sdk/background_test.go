@@ -128,3 +128,63 @@ func TestGo_IsBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestCutoff_EndsOnlyWhenADeadlineLeavesNoMoreTime(t *testing.T) {
+	pool.Parallel(t)
+	for name, c := range map[string]struct {
+		takes          time.Duration
+		drains, undoes bool
+		signalsAfter   time.Duration // 0: never
+		isCut          bool
+	}{
+		"a rollout":              {takes: time.Hour, drains: true},
+		"an undone drain":        {takes: time.Hour, drains: true, undoes: true},
+		"SIGTERM, and short":     {takes: 15 * time.Second, signalsAfter: 1},
+		"SIGTERM, and long":      {takes: time.Hour, signalsAfter: 1, isCut: true},
+		"SIGTERM during a drain": {takes: time.Hour, drains: true, signalsAfter: time.Minute, isCut: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				signals := make(quiescetest.Signals, 2)
+				cluster, app, id, code := readyApp(t, client.Signals(signals))
+				finished, cutoff := time.After(c.takes), app.Cutoff()
+				isCut := make(chan bool, 2)
+				must(t, app.Go("job", func(context.Context) error {
+					select {
+					case <-finished:
+					case <-cutoff.Done():
+						time.Sleep(time.Second) // in which it cleans up
+					}
+					isCut <- cutoff.Err() != nil
+					return nil
+				}))
+
+				if c.drains {
+					must(t, cluster.Drain(id))
+				}
+				if c.undoes {
+					time.Sleep(time.Minute)
+					must(t, cluster.Undo(id))
+				}
+				if c.signalsAfter > 0 {
+					time.Sleep(c.signalsAfter)
+					signals.SendSIGTERM()
+				}
+				signalledAt := time.Now()
+
+				if got := <-isCut; got != c.isCut {
+					t.Errorf("the job was cut off: %t, want %t", got, c.isCut)
+				}
+				if c.undoes {
+					app.Close()
+					<-code
+					return
+				}
+				got := exitCode(t, code)
+				if took := time.Since(signalledAt); got != client.ExitClean || (c.isCut && took > client.GraceDefault) {
+					t.Errorf("got the exit code %d after %v, want a clean exit within the grace", got, took)
+				}
+			})
+		})
+	}
+}

@@ -34,10 +34,21 @@ func main() {
 	os.Exit(app.Run(&http.Server{Addr: cmp.Or(os.Getenv("ADDR"), ":8080"), Handler: app.Handler(mux)}))
 }
 
-// writeReport stands for your own job.
-func writeReport(_ context.Context, due time.Time) error {
+// writeReport stands for your own job. It takes as long as REPORT_TAKES says.
+func writeReport(ctx context.Context, due time.Time) error {
+	takes, err := time.ParseDuration(cmp.Or(os.Getenv("REPORT_TAKES"), "0s"))
+	if err != nil {
+		return err
+	}
+
 	log.Printf("writing the report for %s", due.Format(time.RFC3339))
-	return nil
+	select {
+	case <-time.After(takes):
+		log.Printf("finished the report for %s", due.Format(time.RFC3339))
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // job gets the time for which its run was scheduled.
@@ -45,12 +56,9 @@ type job func(ctx context.Context, due time.Time) error
 
 // schedule runs a job at the times of a crontab line, until the instance stops.
 func schedule(app *client.App, name, spec string, work job) error {
-	times, err := cron.NewParser(cron.Second | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor).Parse(spec)
+	times, err := parseSchedule(spec)
 	if err != nil {
 		return err
-	}
-	if _, isInterval := times.(cron.ConstantDelaySchedule); isInterval {
-		return fmt.Errorf("the schedule %q counts from the start of each instance, so each would run the job; use fixed times", spec)
 	}
 
 	var lastSuccess atomic.Int64
@@ -58,12 +66,14 @@ func schedule(app *client.App, name, spec string, work job) error {
 		func() float64 { return float64(lastSuccess.Load()) }, "name", name)
 
 	return app.Go(name, func(ctx context.Context) error {
+		var failedInDrain atomic.Bool
 		scheduler := cron.New(cron.WithChain(cron.Recover(cron.DefaultLogger)))
 		scheduler.Schedule(times, cron.FuncJob(func() {
 			due := scheduler.Entries()[0].Prev.UTC()
-			switch ran, err := runOnce(ctx, app, name, due, work); {
+			switch ran, err := runOnce(app.Cutoff(), app, name, due, work); { // only a deadline interrupts a run
 			case err != nil:
 				app.Logger().Error("a scheduled run has failed", "job", name, "due", due, "error", err)
+				failedInDrain.Store(ctx.Err() != nil)
 			case ran:
 				lastSuccess.Store(time.Now().Unix())
 			}
@@ -72,6 +82,9 @@ func schedule(app *client.App, name, spec string, work job) error {
 		scheduler.Start()
 		<-ctx.Done()
 		<-scheduler.Stop().Done() // the drain waits for a run that has begun
+		if failedInDrain.Load() {
+			return errors.New("its last run was not finished")
+		}
 		return nil
 	}, client.Essential())
 }
@@ -92,4 +105,51 @@ func runOnce(ctx context.Context, app *client.App, name string, due time.Time, w
 
 	defer lock.Unlock(ctx)
 	return true, work(ctx, due)
+}
+
+// parseSchedule reads a crontab line whose first field has the seconds.
+func parseSchedule(spec string) (cron.Schedule, error) {
+	parsed, err := cron.NewParser(cron.Second | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor).Parse(spec)
+	if err != nil {
+		return nil, err
+	}
+	times, isFixed := parsed.(*cron.SpecSchedule)
+	if !isFixed {
+		return nil, fmt.Errorf("the schedule %q counts from the start of each instance, so each would run the job; use fixed times", spec)
+	}
+
+	const everyHour = 1<<24 - 1
+	if times.Hour&everyHour == everyHour { // it keeps its intervals when clocks change
+		return times, nil
+	}
+	zone := times.Location
+	times.Location = time.UTC
+	return wallClock{times, zone}, nil
+}
+
+// wallClock is due when the clocks of a zone first reach or pass one of its times. The library alone would run a job twice when clocks go
+// back, and leave it out when they go forward.
+type wallClock struct {
+	times cron.Schedule // what the clocks show, as if that were UTC
+	zone  *time.Location
+}
+
+func (c wallClock) Next(after time.Time) time.Time {
+	offset := func(t time.Time) time.Duration {
+		_, seconds := t.In(c.zone).Zone()
+		return time.Duration(seconds) * time.Second
+	}
+
+	for shown := c.times.Next(after.Add(offset(after))); !shown.IsZero(); shown = c.times.Next(shown) {
+		// Try the offset of the day before. If the clocks have changed by then, take the new one, but no time before that change.
+		guess := shown.Add(-offset(shown.Add(-24 * time.Hour)))
+		due := shown.Add(-offset(guess))
+		if changed, _ := guess.In(c.zone).ZoneBounds(); due.Before(changed) {
+			due = changed
+		}
+		if due.After(after) {
+			return due
+		}
+	}
+	return time.Time{}
 }
