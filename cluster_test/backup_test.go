@@ -149,3 +149,21 @@ func restore(t *testing.T, c *harness.Cluster, through *harness.Node, backup []b
 	}
 	return out
 }
+
+func TestBackup_OperatorEndsTheDelayOfALockAfterARestore(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	shell, backup := c.Shell(), c.Backup(c.Nodes[0])
+	job := shell.Start(t, "quiesce lock run billing --ttl 10m -- bash -c 'echo working; until [[ -e done ]]; do sleep 0.1; done'")
+	job.AwaitOutput(t, "working")
+	restore(t, c, c.Nodes[0], backup)
+	shell.Write(t, "done", "")
+	job.Wait(t, harness.ReadyWithin)
+
+	const next = "quiesce lock run billing --wait 0s -- true"
+	shell.Run(t, next).Want(t, 75, "no client gets it")
+	shell.Run(t, "quiesce why lock/billing || true").Want(t, 0, "quiesce lock release --force")
+	shell.Must(t, "quiesce lock release billing --force --reason 'the job has ended'")
+	shell.Must(t, next)
+}

@@ -107,3 +107,33 @@ func TestRollout_ScaleDownByAHookFailsNoGoodRelease(t *testing.T) {
 	f.await(`"available": 3`)
 	f.deploy("v3", "", 0, "3 of 3 done")
 }
+
+func TestRollout_ReleaseThatThePlatformCouldNotStartReachesNoLaterService(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	f := newHostFleet(t, 3, "--replicas 3 --max-unavailable 3")
+	f.shell.Must(t, "quiesce service set shop --min-ready 1s --depends-on web")
+	later := f.shell.Start(t, "QUIESCE_RELEASE=v1 exec quiesce run --service shop -- sleep 600")
+	t.Cleanup(func() { _ = syscall.Kill(-later.PID(), syscall.SIGKILL) })
+
+	f.shell.Write(t, "release", "v2")
+	f.shell.Must(t, "echo does not start | tee fault.v2.1 fault.v2.2; for i in 0 1 2; do quiesce instance drain web/w$i --intent restart --wait; done")
+	f.await(`"available": 1`)
+
+	f.shell.Run(t, "quiesce rollout new --service web,shop --release v2 --start --watch").Want(t, 77, "web has 1 of 3 instances", "later services were left alone")
+	f.shell.Run(t, "quiesce service show shop -o json").Want(t, 0, `"available": 1`)
+}
+
+func TestRollout_WhoseToleratedFailureUsesUpTheBudgetFailsAndIsRolledBack(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	f := newHostFleet(t, 5, "--min-available 2", "KUBERNETES_SERVICE_HOST=127.0.0.1")
+	f.shell.Must(t, `touch away.3 away.4; for i in 3 4; do quiesce instance drain web/w$i --wait=granted --within 120s --intent restart; done`)
+	f.loops[3].Wait(t, harness.ReadyWithin)
+	f.loops[4].Wait(t, harness.ReadyWithin)
+
+	f.shell.Must(t, "echo does not start | tee fault.v2.0 fault.v2.1 fault.v2.2")
+	f.deploy("v2", "--release v2 --halt-after 2", 77, "leave no room in the budget")
+	f.deploy("v1", "--release v1", 0)
+	f.shell.Run(t, "quiesce service show web").Want(t, 0, "3 of v1")
+}

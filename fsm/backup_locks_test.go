@@ -98,3 +98,45 @@ func TestSucceed_DelayCountsFromTheClockOfALaterBackup(t *testing.T) {
 		t.Errorf("the lock is delayed until %d, want 505000", got)
 	}
 }
+
+func TestForceRelease_EndsTheDelayAfterARestore(t *testing.T) {
+	t.Parallel()
+	shared := []LockWant{{Name: "x", Mode: Shared}}
+	force := ForceReleaseLock{Name: "x", Reason: "its holder has ended", EndDelay: true}
+	for name, c := range map[string]struct {
+		isHeld  bool // by a session of the backup
+		force   ForceReleaseLock
+		code    Code
+		isEnded bool
+	}{
+		"without a holder": {force: force, isEnded: true},
+		"beside a holder":  {isHeld: true, force: force, isEnded: true},
+		"for one holder":   {isHeld: true, force: ForceReleaseLock{Name: "x", Token: 1, Reason: "r", EndDelay: true}},
+		"for a lost token": {force: ForceReleaseLock{Name: "x", Token: 1, Reason: "r", EndDelay: true}, code: CodeNotHolder},
+		"without a reason": {force: ForceReleaseLock{Name: "x", EndDelay: true}, code: CodeInvalid},
+		"in an old log":    {force: ForceReleaseLock{Name: "x", Reason: "r"}, code: CodeNotHolder},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			present := New()
+			must(t, present, TermStart{Node: "n1"})
+			for _, id := range []string{"old", "new", "next"} {
+				must(t, present, OpenSession{ID: id, TTLMs: 600_000})
+			}
+			if c.isHeld {
+				must(t, present, AcquireLock{Session: "old", Wants: shared})
+			}
+			backup := throughSnapshot(t, present)
+			must(t, present, AcquireLock{Session: "new", Wants: shared})
+
+			s := restoredFrom(t, backup, present)
+			must(t, s, AcquireLock{Session: "next", Wants: want("x"), WaitMs: 60_000})
+			if got := do(s, c.force).Code; got != c.code {
+				t.Errorf("got the code %q, want %q", got, c.code)
+			}
+			if isEnded, isGranted := s.DelayedUntil("x") == 0, s.Waiting("x") == 0; isEnded != c.isEnded || isGranted != c.isEnded {
+				t.Errorf("the delay has ended: %t, and the waiter has the lock: %t, want %t", isEnded, isGranted, c.isEnded)
+			}
+		})
+	}
+}

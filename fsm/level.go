@@ -83,11 +83,18 @@ func (c AskForApproval) reduced() Command {
 	return c
 }
 
-func (c NewRollout) level() int { return levelIf(c.JudgeErrors) }
+func (c NewRollout) level() int { return levelIf(c.JudgeErrors || c.HaltEarly) }
 
 func (c NewRollout) reduced() Command {
-	c.JudgeErrors = false
+	c.JudgeErrors, c.HaltEarly = false, false
 	return c
 }
 
 func (c CancelRollout) level() int { return levelIf(c.ForErrors) }
+
+func (c ForceReleaseLock) level() int { return levelIf(c.EndDelay) }
+
+func (c ForceReleaseLock) reduced() Command {
+	c.EndDelay = false
+	return c
+}

@@ -261,22 +261,38 @@ type ForceReleaseLock struct {
 	Reason string `cbor:"3,keyasint"`
 	By     string `cbor:"4,keyasint,omitempty"`
 	WallMs uint64 `cbor:"5,keyasint,omitempty"` // wall clock of the request, only to be shown
+
+	// EndDelay also ends the name's delay, unless Token is set. Without it, only the least hold of a lock without holders ends.
+	EndDelay bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
 }
 
 func (ForceReleaseLock) kind() Kind { return kindForceReleaseLock }
 
 func (c ForceReleaseLock) apply(l *locks) Result {
 	grants, refused := l.aimed(c.Name, c.Token, c.Reason, c.By)
-	if refused.Code == CodeNotHolder && c.Token == 0 && l.HeldOn(c.Name) {
-		l.audit(AuditEntry{WallMs: c.WallMs, Action: "locks.force-release", Subject: c.Name, Reason: c.Reason, By: c.By, Details: []string{"the rest of its least hold"}})
+	isUnheld := refused.Code == CodeNotHolder
+	endsDelay := c.Token == 0 && l.delays.has(c.Name) && (c.EndDelay || (isUnheld && l.HeldOn(c.Name)))
+	if refused.Refused() && (!isUnheld || !endsDelay) {
+		return refused
+	}
+
+	details := grantDetails(grants)
+	switch {
+	case endsDelay && l.HeldOn(c.Name):
+		details = append(details, "the rest of its least hold")
+	case endsDelay:
+		details = append(details, "the rest of its delay")
+	}
+	l.audit(AuditEntry{WallMs: c.WallMs, Action: "locks.force-release", Subject: c.Name, Reason: c.Reason, By: c.By, Details: details})
+
+	if isUnheld {
 		l.endDelay(c.Name)
 		return Result{Lock: &LockResult{}}
 	}
-	if refused.Refused() {
-		return refused
-	}
-	l.audit(AuditEntry{WallMs: c.WallMs, Action: "locks.force-release", Subject: c.Name, Reason: c.Reason, By: c.By, Details: grantDetails(grants)})
 	l.takeAway(grants)
+	if endsDelay {
+		l.endDelay(c.Name)
+	}
 	return Result{Lock: &LockResult{Taken: takenFrom(grants)}}
 }
 

@@ -57,6 +57,7 @@ type tallies struct {
 
 	AwaitedStandby bool   `cbor:"27,keyasint,omitempty" json:",omitempty"` // see awaitStandby
 	EarlierDueAt   uint64 `cbor:"28,keyasint,omitempty" json:",omitempty"` // cluster time by which an earlier service must serve again
+	RoomDueAt      uint64 `cbor:"38,keyasint,omitempty" json:",omitempty"` // see awaitRoom
 
 	Failures   int `cbor:"17,keyasint,omitempty"`
 	Exits      int `cbor:"18,keyasint,omitempty"` // of new instances, without a known reason

@@ -290,8 +290,12 @@ func (s *services) WhyRollout(p Rollout) Why {
 		if p.Failure != "" {
 			w.Next = "Look at that instance's log. Then install the former release or a fix, and start a new rollout."
 		} else if step := p.failedStep(); step.Progress != nil && step.Progress.LacksOnlyAbsent {
-			w.Next = fmt.Sprintf("All instances that run have been restarted. If the others will return, retry with --halt-after %d. To lower the "+
-				"expected number for good: quiesce service accept %s", max(step.Progress.Absent, step.Progress.Excused)+1, text.Shell(step.Service))
+			done := "All instances that run have been restarted. If the others"
+			if p.Step < len(p.Steps)-1 {
+				done = "The later services were left alone. Check whether the release keeps the missing instances from starting. If their hosts are down and"
+			}
+			w.Next = fmt.Sprintf("%s will return, retry with --halt-after %d. To lower the "+
+				"expected number for good: quiesce service accept %s", done, max(step.Progress.Absent, step.Progress.Excused)+1, text.Shell(step.Service))
 		} else if step.Progress != nil && step.Progress.Shortage != "" {
 			w.Next = "Look at what starts the missing instances. If they are gone for good: quiesce service accept " + text.Shell(step.Service)
 		}
@@ -317,6 +321,10 @@ func (s *services) WhyRollout(p Rollout) Why {
 	if step.Progress != nil && step.Progress.EarlierDueAt > s.counters.Now {
 		causes = append(causes, Why{Text: "It waits for an earlier service, whose instances all fail their ready checks.", Ends: step.Progress.EarlierDueAt,
 			Next: "quiesce instance ls"})
+	}
+	if step.Progress != nil && step.Progress.RoomDueAt != 0 {
+		causes = append(causes, Why{Text: "It fails unless a failed instance comes back, because the budget has no room for another stop.",
+			Ends: step.Progress.RoomDueAt, Next: fmt.Sprintf("To end it now: quiesce rollout cancel %d", p.ID)})
 	}
 
 	// If the rollout waits for an instance that it has not stopped, the service may have been scaled down.

@@ -211,7 +211,7 @@ func (st *story) holderCommand(name string) Command {
 	case 1, 2:
 		return HandOffLock{Session: g.Session, Name: name, Token: g.Token, To: []string{"", st.name("s", 6)}[st.r.IntN(2)]}
 	case 3:
-		return ForceReleaseLock{Name: name, Token: g.Token * uint64(st.r.IntN(2)), Reason: "story"}
+		return ForceReleaseLock{Name: name, Token: g.Token * uint64(st.r.IntN(2)), Reason: "story", EndDelay: st.next%2 == 0}
 	case 4:
 		return RevokeLock{Name: name, WithinMs: uint64(1 + st.r.IntN(60)), Reason: "story"}
 	case 5:

@@ -179,7 +179,7 @@ func (s *Server) forceReleaseLock() operation[api.ForceReleaseLock, api.Taken] {
 	return operation[api.ForceReleaseLock, api.Taken]{s: s, name: api.OpForceRelease, answer: taken,
 		command: func(_ context.Context, c call[api.ForceReleaseLock]) (fsm.Command, error) {
 			b := c.body
-			return fsm.ForceReleaseLock{Name: b.Name, Token: b.Token, Reason: b.Reason, By: b.By, WallMs: wallMs()}, named("body.name", b.Name)
+			return fsm.ForceReleaseLock{Name: b.Name, Token: b.Token, Reason: b.Reason, By: b.By, WallMs: wallMs(), EndDelay: true}, named("body.name", b.Name)
 		},
 	}
 }

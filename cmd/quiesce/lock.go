@@ -220,6 +220,7 @@ func (c *cli) lockRelease() *cobra.Command {
 		Use:   "release NAME --force --reason TEXT",
 		Short: "Take a lock from its holders at once, even if they are still running",
 		Long: `Take a lock from its holders at once. The first waiter gets it immediately.
+Without --token, this also ends the delay after a restore or a lost holder, and the rest of --hold-at-least.
 
 This does not stop the old holder, which hears of it only with its next keepalive. Only resources that check
 fencing tokens are safe from its writes. Prefer "quiesce lock revoke", which asks the holder first.`,
@@ -293,7 +294,7 @@ func (c *cli) lockRevoke() *cobra.Command {
 func whyNotHeld(name string, err error) error {
 	if errors.Is(err, client.ErrNotHolder) {
 		return advise(err, "check the name %s: quiesce lock ls lists the locks that are held, with their tokens. "+
-			"A lock that stays only because of --hold-at-least ends with quiesce lock release --force", name)
+			"A delay, or the rest of --hold-at-least, ends with quiesce lock release --force", name)
 	}
 	return err
 }

@@ -71,7 +71,8 @@ func TestExplain_SaysWhatSinceWhenAndTheNextStep(t *testing.T) {
 		{Lock(awaited, cycle, idle), "a b has 2 waiters and is held by web. @900 [This is a deadlock: job waits for a b behind web, and web waits for c behind job. " +
 			"> End one of the waits: quiesce lock cancel 9] [web holds it with fencing token 7. @900]"},
 		{Lock(revoked, nil, idle), "a b has 1 waiter and is held by s1. @900 [s1 has been asked to release it: deploy. +30]"},
-		{Lock(api.Lock{Name: "a", DelayRemainingMs: 8}, nil, idle), "a has no waiters and is given to nobody yet, because its last holder was lost and may still be running. +8"},
+		{Lock(api.Lock{Name: "a", DelayRemainingMs: 8}, nil, idle), "a has no waiters and is given to nobody yet, because its last holder was lost and may still be running. +8 " +
+			"> If you know that it has stopped: quiesce lock release --force --reason TEXT a"},
 		{Lock(api.Lock{Name: "a", DelayRemainingMs: 8, HeldOn: true}, nil, idle),
 			"a has no waiters and stays locked for the minimum time that its last holder asked for. +8 > To end that now: quiesce lock release --force --reason TEXT a"},
 		{Lock(api.Lock{Name: "a", Waiting: 1, Queue: []api.Wait{{SessionName: "job", Names: []string{"a", "b"}, RemainingMs: 3}}}, nil, idle),

@@ -30,7 +30,8 @@ func Lock(l api.Lock, cycle []api.WaitFor, busy func(api.Holder) []api.Why) api.
 		w = api.Why{Text: fmt.Sprintf("%s has %s and stays locked for the minimum time that its last holder asked for.", l.Name, waiting), EndsInMs: l.DelayRemainingMs,
 			Next: "To end that now: quiesce lock release --force --reason TEXT " + argument(l.Name)}
 	case l.DelayRemainingMs > 0:
-		w = api.Why{Text: fmt.Sprintf("%s has %s and is given to nobody yet, because its last holder was lost and may still be running.", l.Name, waiting), EndsInMs: l.DelayRemainingMs}
+		w = api.Why{Text: fmt.Sprintf("%s has %s and is given to nobody yet, because its last holder was lost and may still be running.", l.Name, waiting), EndsInMs: l.DelayRemainingMs,
+			Next: "If you know that it has stopped: quiesce lock release --force --reason TEXT " + argument(l.Name)}
 	case l.Waiting > 0:
 		first := l.Queue[0]
 		w = api.Why{Text: fmt.Sprintf("%s has %s, but nobody holds it.", l.Name, waiting), Children: []api.Why{{EndsInMs: first.RemainingMs,

@@ -12,6 +12,8 @@ func AwaitingUpgrade() []string {
 		"After a cascade during a change of the leader, the repair of a cache that does not own its prefix asks about the keys of the deleted rows.",
 		"When a migration is rolled back, a cache whose keys may be absent does not get back those that it has invalidated meanwhile.",
 		"A rollout does not fail for a release that answers with server errors.",
+		"A rollout goes on to later services when instances were missing before it, and waits without a limit when tolerated failures have used up the budget.",
+		"A forced release ends the minimum time of a lock, but not the delay after a restore or a lost holder.",
 	}
 }
 

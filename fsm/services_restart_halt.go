@@ -1,0 +1,66 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+)
+
+// This file has the two cases of rule 8 in which only a rollout with HaltsEarly fails.
+
+// mayLeaveAbsent reports whether a step that lacks only absent instances may go on to the later services. If the platform has tried the
+// release before the rollout, hosts on which it does not start look like dead ones. So a rollout must have seen the release start, or a
+// later service must have suspects, which a rollback has to reach.
+func (r restartRun) mayLeaveAbsent() bool {
+	if !r.p.HaltsEarly || r.Stopped > 0 || r.hasPassedBefore() {
+		return true
+	}
+
+	return slices.ContainsFunc(r.p.Steps[r.p.Step+1:], func(later RolloutStep) bool {
+		record, _ := r.s.records.get(later.Service)
+		isOutdatedSuspect := func(v Instance) bool {
+			hasRelease := r.p.Rules.Release != "" && v.Release == r.p.Rules.Release
+			return record.suspects(v) && !hasRelease
+		}
+		return r.s.countMembers(later.Service, isOutdatedSuspect) > 0
+	})
+}
+
+// hasPassedBefore reports whether an unsuccessful rollout of the same release has gone on from the step's service. A retry has nothing left
+// to restart there.
+func (r restartRun) hasPassedBefore() (hasPassed bool) {
+	if r.p.Rules.Release == "" {
+		return false
+	}
+
+	isThisService := func(step RolloutStep) bool { return step.Service == r.step.Service }
+	r.s.Rollouts(0, func(p Rollout) bool {
+		hasPassed = p.Rules.Release == r.p.Rules.Release && p.State != RolloutSucceeded && slices.ContainsFunc(p.Steps[:p.Step], isThisService)
+		return !hasPassed
+	})
+	return hasPassed
+}
+
+// awaitRoom begins or ends the wait for failed instances without which the budget allows no further stop. It reports whether that wait
+// is over. The rollout does not fail at once, because a supervisor may be about to restart an instance that has crashed.
+func (r restartRun) awaitRoom(c instanceCounts) (isOverdue bool) {
+	if !r.p.HaltsEarly || !r.isBlockedByFailures(c) {
+		r.RoomDueAt = 0
+		return false
+	}
+
+	r.RoomDueAt = cmp.Or(r.RoomDueAt, r.s.counters.Now+cmp.Or(c.RestartWaitMs, RestartWaitDefaultMs))
+	return r.s.counters.Now >= r.RoomDueAt
+}
+
+// isBlockedByFailures reports whether the step must stop an available instance, and would have no room for that even if all instances
+// were available that it still wants. A pause, a freeze or a slow drain ends by itself, and so does not count.
+func (r restartRun) isBlockedByFailures(c instanceCounts) bool {
+	toleratesFailures := r.Failures > 0 && c.excused+len(c.unrecovered) > 0
+	needsRoom := r.p.State == RolloutRunning && r.p.Stage != StageObserving && !c.Freeze && c.kept+c.queued > 0
+	mayGetRoom := c.coming > 0 || c.wanted+c.surplus+c.spared > c.required(c.expected)
+	return toleratesFailures && needsRoom && !mayGetRoom && r.s.Occupancy(c.Name).Room == 0
+}
+
+func (r restartRun) sayNoRoom() string {
+	return clipError("the failures that halt-after tolerates leave no room in the budget for another stop: " + cmp.Or(r.p.Failure, r.Shortage))
+}
