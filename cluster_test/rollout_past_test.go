@@ -120,7 +120,7 @@ func TestRollout_ReleaseThatThePlatformCouldNotStartReachesNoLaterService(t *tes
 	f.shell.Must(t, "echo does not start | tee fault.v2.1 fault.v2.2; for i in 0 1 2; do quiesce instance drain web/w$i --intent restart --wait; done")
 	f.await(`"available": 1`)
 
-	f.shell.Run(t, "quiesce rollout new --service web,shop --release v2 --start --watch").Want(t, 77, "web has 1 of 3 instances", "later services were left alone")
+	f.shell.Run(t, "quiesce rollout new --service web,shop --release v2 --start --watch").Want(t, 77, "web lacks 2 instances", "later services were left alone")
 	f.shell.Run(t, "quiesce service show shop -o json").Want(t, 0, `"available": 1`)
 }
 

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 )
 
@@ -40,6 +41,11 @@ func (r restartRun) hasPassedBefore() (hasPassed bool) {
 	return hasPassed
 }
 
+func (r restartRun) sayLeftAlone() string {
+	return clipError(fmt.Sprintf("%s lacks %s, perhaps because the release does not start there, so the later services were left alone; "+
+		"if those hosts are down, retry with --halt-after %d", r.step.Service, instances(r.Failures), r.Failures+1))
+}
+
 // awaitRoom begins or ends the wait for failed instances without which the budget allows no further stop. It reports whether that wait
 // is over. The rollout does not fail at once, because a supervisor may be about to restart an instance that has crashed.
 func (r restartRun) awaitRoom(c instanceCounts) (isOverdue bool) {
@@ -62,5 +68,5 @@ func (r restartRun) isBlockedByFailures(c instanceCounts) bool {
 }
 
 func (r restartRun) sayNoRoom() string {
-	return clipError("the failures that halt-after tolerates leave no room in the budget for another stop: " + cmp.Or(r.p.Failure, r.Shortage))
+	return clipError("tolerated failures leave no room in the budget: " + cmp.Or(r.p.Failure, r.Shortage))
 }

@@ -53,11 +53,11 @@ func TestHalt_ReleaseThatThePlatformCouldNotStartReachesNoLaterService(t *testin
 		for range 2 {
 			h.startBoth(RolloutRules{Release: "v2"}, true)
 			h.pass(RestartWaitDefaultMs)
-			h.wantHosts(RolloutFailed, "svc has 1 of 3 instances")
+			h.wantHosts(RolloutFailed, "svc lacks 2 instances, perhaps because the release does not start there")
 			h.wantWeb(web, InstanceReady)
 		}
 		p, _ := h.Rollout(h.rollout)
-		if got := h.WhyRollout(p).Next; !strings.Contains(got, "later services were left alone") || !strings.Contains(got, "--halt-after 3") {
+		if got := h.WhyRollout(p).Next; !strings.Contains(got, "whether the release keeps") || !strings.Contains(got, "--halt-after 3") {
 			t.Errorf("got the advice %q, want one for both a bad release and dead hosts", got)
 		}
 
@@ -131,7 +131,7 @@ func TestHalt_ToleratedFailureThatUsesUpTheBudgetFailsTheRollout(t *testing.T) {
 			h.wantHosts(RolloutRunning, "")
 			h.wantCause("It fails unless a failed instance comes back")
 			h.pass(1)
-			h.wantHosts(RolloutFailed, "leave no room in the budget for another stop: svc")
+			h.wantHosts(RolloutFailed, "leave no room in the budget: svc")
 
 			h.release = "v1"
 			h.startAnother(RolloutRules{Release: "v1", Canary: 1})

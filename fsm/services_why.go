@@ -292,7 +292,7 @@ func (s *services) WhyRollout(p Rollout) Why {
 		} else if step := p.failedStep(); step.Progress != nil && step.Progress.LacksOnlyAbsent {
 			done := "All instances that run have been restarted. If the others"
 			if p.Step < len(p.Steps)-1 {
-				done = "The later services were left alone. Check whether the release keeps the missing instances from starting. If their hosts are down and"
+				done = "Check whether the release keeps the missing instances from starting. If their hosts are down and"
 			}
 			w.Next = fmt.Sprintf("%s will return, retry with --halt-after %d. To lower the "+
 				"expected number for good: quiesce service accept %s", done, max(step.Progress.Absent, step.Progress.Excused)+1, text.Shell(step.Service))

@@ -176,9 +176,7 @@ func TestCutoff_EndsOnlyWhenADeadlineLeavesNoMoreTime(t *testing.T) {
 					t.Errorf("the job was cut off: %t, want %t", got, c.isCut)
 				}
 				if c.undoes {
-					app.Close()
-					<-code
-					return
+					signals.SendSIGTERM()
 				}
 				got := exitCode(t, code)
 				if took := time.Since(signalledAt); got != client.ExitClean || (c.isCut && took > client.GraceDefault) {
