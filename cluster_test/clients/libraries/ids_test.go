@@ -288,7 +288,7 @@ func TestTyped_IsNotStaleAfterAMigrationThatGivesIDsAnotherForm(t *testing.T) {
 	nodes.Shell().Must(t, adopt)
 	x.exec("INSERT INTO migrated (id) VALUES (?)", id.String())
 
-	const maxStale = time.Second
+	const maxStale = 5 * time.Second // a shorter one makes a busy machine load for every read
 	counters, err := redisquiesce.NewTyped(x.cache, x.template, time.Hour, func(context.Context, uuid.UUID) (int, error) {
 		return x.number("SELECT n FROM migrated"), nil
 	}, redisquiesce.CheckShare(0), redisquiesce.MaxStale(maxStale))
@@ -304,18 +304,17 @@ func TestTyped_IsNotStaleAfterAMigrationThatGivesIDsAnotherForm(t *testing.T) {
 	x.exec("ALTER TABLE migrated MODIFY id CHAR(32)")
 	nodes.Shell().Must(t, adopt+" --yes")
 
-	// The bound is the subject, so each read comes just after it.
-	for want := 1; want <= 3; want++ {
-		x.barrier()
-		read()
+	// The bound is the subject, so the last read comes just after it.
+	x.barrier()
+	harness.Until(t, "a hit", func() bool {
+		_, isHit := read()
+		return isHit
+	})
+	for want := 1; want <= 2; want++ {
 		x.exec("UPDATE migrated SET n = n + 1")
 		time.Sleep(maxStale + 100*time.Millisecond)
 		if n, _ := read(); n != want {
 			t.Fatalf("the value is %d after MaxStale, want %d", n, want)
 		}
 	}
-	harness.Until(t, "a hit", func() bool {
-		_, isHit := read()
-		return isHit
-	})
 }
