@@ -94,13 +94,13 @@ func encodePart(v reflect.Value) (json.RawMessage, error) {
 	return json.Marshal(text)
 }
 
-// withFormerIDsApart moves the old key of a change to a further change, if it has an id such as a UUID. An event names at most two keys,
-// and the leader needs both for one UUID where a column may store it with or without its dashes.
+// withFormerIDsApart moves the old key of a change to a further change, if both its keys have an id such as a UUID. An event names at most
+// two keys, and the leader needs both for one UUID where a column may store it with or without its dashes.
 func withFormerIDsApart(changes []Change) []Change {
 	all := changes
 	for i, c := range changes {
-		hasTwoKeys := c.OldKey != nil && (c.PK != nil || c.NewKey != nil)
-		if !hasTwoKeys || !slices.ContainsFunc([]any{c.PK, c.OldKey, c.NewKey}, hasID) {
+		hasNewID := hasID(c.NewKey) || (c.NewKey == nil && hasID(c.PK))
+		if !hasID(c.OldKey) || !hasNewID {
 			continue
 		}
 

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -15,9 +16,13 @@ import (
 //
 // It leaves out a request whose caller has gone, that a drain has cut, or that has failed because a [Class] refused it.
 func (a *App) CountAnswer(ctx context.Context, connection string, failed bool) {
+	a.countAnswer(ctx, connection, failed)
+}
+
+func (a *App) countAnswer(ctx context.Context, connection string, failed bool) (isCounted bool) {
 	v := visitOf(ctx)
 	if v == nil { // a probe
-		return
+		return false
 	}
 
 	// A request may pass two gates, such as App.Handler and that of Gin. The inner one knows more.
@@ -26,9 +31,32 @@ func (a *App) CountAnswer(ctx context.Context, connection string, failed bool) {
 	}
 
 	isRefused := failed && v.refused.Load()
-	if !isRefused && !v.isUncounted.Load() && ctx.Err() == nil {
-		a.gate.answers.add(a.gate.answers.second(), connection, failed)
+	if isRefused || v.isUncounted.Load() || ctx.Err() != nil {
+		return false
 	}
+
+	answer := api.RequestCount{Requests: 1, Errors: asNumber(failed)}
+	a.gate.answers.add(a.gate.answers.second(), connection, answer)
+	return true
+}
+
+// serveAndCount serves an admitted request, and counts its answer.
+func (a *App) serveAndCount(next http.Handler, w http.ResponseWriter, r *http.Request) {
+	w, seen := watchStatus(w)
+	failed := true // unless the handler returns
+	defer func() {
+		if !a.countAnswer(r.Context(), r.RemoteAddr, failed) || failed || visitOf(r.Context()).refused.Load() {
+			return
+		}
+
+		// A framework such as echo writes the error that its handler has returned only after its middleware, and so after this function.
+		if own, isOwn := seen.(*statusWriter); isOwn && own.status == 0 {
+			own.onLateError = func() { a.gate.answers.add(a.gate.answers.second(), r.RemoteAddr, api.RequestCount{Errors: 1}) }
+		}
+	}()
+
+	next.ServeHTTP(w, r)
+	failed = seen.Status() >= http.StatusInternalServerError
 }
 
 // leaveUncounted keeps a probe out of the counts, whatever its path is.
@@ -49,33 +77,31 @@ type answers struct {
 }
 
 type answersInSecond struct {
-	number           int64
-	requests, errors uint32
+	number             int64
+	all, oneConnection api.RequestCount
 }
 
 // second returns the number of the present second. The first one is 1.
 func (s *answers) second() int64 { return 1 + int64(time.Since(s.began)/time.Second) }
 
-func (s *answers) add(second int64, connection string, failed bool) {
-	var errors uint32
-	if failed {
-		errors = 1
-	}
-
+// add counts a request, or the error of one that was counted before.
+func (s *answers) add(second int64, connection string, answer api.RequestCount) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.total.Requests++
-	s.total.Errors += uint64(errors)
-	if s.scanner.sends(second, connection, failed) {
-		return
-	}
-
 	counts := &s.seconds[second%int64(len(s.seconds))]
 	if counts.number != second {
 		*counts = answersInSecond{number: second}
 	}
-	counts.requests++
-	counts.errors += errors
+
+	addTo := func(sum *api.RequestCount) {
+		sum.Errors += answer.Errors
+		sum.Requests = max(sum.Requests+answer.Requests, sum.Errors) // a late error may belong to a request of the second before
+	}
+	addTo(&s.total)
+	addTo(&counts.all)
+	if s.scanner.sends(second, connection, answer) {
+		addTo(&counts.oneConnection)
+	}
 }
 
 func (s *answers) totals() api.RequestCount {
@@ -88,20 +114,28 @@ func (s *answers) totals() api.RequestCount {
 func (s *answers) report(reported, present int64) *api.RequestsBySecond {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	report := &api.RequestsBySecond{Last: uint64(present - 1)}
+	var all, one api.CountsBySecond
 	for second := max(reported+1, present-api.CountedSecondsMax); second < present; second++ {
 		counts := s.seconds[second%int64(len(s.seconds))]
 		if counts.number != second {
 			counts = answersInSecond{}
 		}
-		report.Requests = append(report.Requests, counts.requests)
-		report.Errors = append(report.Errors, counts.errors)
+		all, one = withSecond(all, counts.all), withSecond(one, counts.oneConnection)
 	}
 
-	if !slices.ContainsFunc(report.Requests, func(n uint32) bool { return n > 0 }) {
+	isAny := func(n uint32) bool { return n > 0 }
+	if !slices.ContainsFunc(all.Requests, isAny) {
 		return nil
 	}
+	report := &api.RequestsBySecond{Last: uint64(present - 1), CountsBySecond: all}
+	if slices.ContainsFunc(one.Requests, isAny) {
+		report.OneConnection = &one
+	}
 	return report
+}
+
+func withSecond(counts api.CountsBySecond, second api.RequestCount) api.CountsBySecond {
+	return api.CountsBySecond{Requests: append(counts.Requests, uint32(second.Requests)), Errors: append(counts.Errors, uint32(second.Errors))}
 }
 
 // reporting is what a member knows about its reports of answers. Only the goroutine that sends keepalives uses it.

@@ -1,14 +1,18 @@
 package client
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -83,10 +87,10 @@ func TestAnswers_ReportEachWholeSecondUntilALeaderHasIt(t *testing.T) {
 	t.Parallel()
 	var s answers
 	for _, second := range []int64{1, 3, 3, 4} {
-		s.add(second, "a", second == 3)
+		s.add(second, "a", api.RequestCount{Requests: 1, Errors: asNumber(second == 3)})
 	}
 
-	want := &api.RequestsBySecond{Last: 3, Requests: []uint32{1, 0, 2}, Errors: []uint32{0, 0, 2}}
+	want := &api.RequestsBySecond{Last: 3, CountsBySecond: api.CountsBySecond{Requests: []uint32{1, 0, 2}, Errors: []uint32{0, 0, 2}}}
 	if got := s.report(0, 4); !reflect.DeepEqual(got, want) {
 		t.Errorf("the first report is %+v, want %+v", got, want)
 	}
@@ -100,38 +104,74 @@ func TestAnswers_ReportEachWholeSecondUntilALeaderHasIt(t *testing.T) {
 
 func TestScanner_IsOneConnectionWithErrorsBesideHealthyOnes(t *testing.T) {
 	t.Parallel()
-	type connection struct{ everyTicks, failsEvery int } // a second has 100 ticks
+	type connection struct{ perSecond, failShare float64 }
+	third := connection{2.5, 1.0 / 3}
 	for _, c := range []struct {
 		name        string
 		connections []connection
-		wantCounted bool // most errors are
+		wantApart   bool // most errors are
 	}{
-		{"a scanner", []connection{{2, 1}, {10, 0}}, false},
-		{"a scanner with few errors", []connection{{2, 4}, {10, 0}}, false},
-		{"a scanner beside the usual errors", []connection{{2, 1}, {5, 30}, {5, 30}}, false},
-		{"a scanner beside a request each second", []connection{{2, 1}, {100, 0}}, false},
-		{"a proxy", []connection{{10, 1}}, true},
-		{"a proxy with health checks", []connection{{10, 1}, {200, 0}}, true},
-		{"two connections that fail a third", []connection{{20, 3}, {20, 3}}, true},
-		{"a busy and a quiet connection that fail a third", []connection{{10, 3}, {100, 3}}, true},
+		{"a scanner", []connection{{50, 1}, {10, 0}}, true},
+		{"a scanner with few errors on a quiet service", []connection{{20, 0.25}, {2, 0}}, true},
+		{"a scanner beside the usual errors", []connection{{50, 1}, {20, 0.03}, {20, 0.03}}, true},
+		{"a scanner beside a request each second", []connection{{50, 1}, {1, 0}}, true},
+		{"a single connection", []connection{{10, 1}}, false},
+		{"two connections that fail a third", []connection{{5, 1.0 / 3}, {5, 1.0 / 3}}, false},
+		{"four connections that fail a third", []connection{third, third, third, third}, false},
 	} {
 		var s scanner
-		errors, counted := 0, 0
-		for tick := range 3000 {
+		var errors, apart uint64
+		random := rand.New(rand.NewPCG(1, 2))
+		for tick := range 60_000 { // a second has 100
 			for i, conn := range c.connections {
-				if tick%conn.everyTicks != 0 {
+				if random.Float64() >= conn.perSecond/100 {
 					continue
 				}
-				failed := conn.failsEvery > 0 && (tick/conn.everyTicks+i)%conn.failsEvery == 0
-				if isLeftOut := s.sends(int64(tick/100), fmt.Sprint(i), failed); failed && tick >= 600 {
-					errors++
-					counted += int(asNumber(!isLeftOut))
+				answer := api.RequestCount{Requests: 1, Errors: asNumber(random.Float64() < conn.failShare)}
+				errors += answer.Errors
+				if s.sends(int64(tick/100), fmt.Sprint(i), answer) {
+					apart += answer.Errors
 				}
 			}
 		}
 
-		if share := float64(counted) / float64(errors); (c.wantCounted && share < 0.9) || (!c.wantCounted && share > 0.1) {
-			t.Errorf("%s: %d of %d errors are counted", c.name, counted, errors)
+		if share := float64(apart) / float64(errors); (c.wantApart && share < 0.9) || (!c.wantApart && share > 0.1) {
+			t.Errorf("%s: %d of %d errors are set apart", c.name, apart, errors)
 		}
+	}
+}
+
+func TestHandler_CountsAnErrorThatAFrameworkWritesAfterIt(t *testing.T) {
+	t.Parallel()
+	a := &App{gate: newGate(), member: &member{}}
+	for _, status := range []int{http.StatusNotFound, http.StatusInternalServerError} {
+		var kept http.ResponseWriter
+		a.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { kept = w })).
+			ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil))
+		kept.WriteHeader(status)
+	}
+	if got, want := a.gate.answers.totals(), (api.RequestCount{Requests: 2, Errors: 1}); got != want {
+		t.Errorf("the counts are %+v, want %+v", got, want)
+	}
+}
+
+func TestHandler_RefusesALargeBodyWithoutWaitingForItsRest(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer((&App{gate: newGate(), member: &member{}}).Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 10)); err != nil {
+			http.Error(w, "too large", http.StatusRequestEntityTooLarge)
+		}
+	})))
+	defer server.Close()
+
+	conn, err := net.Dial("tcp", server.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+	fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000\r\n\r\n", strings.Repeat("x", 50))
+	if line, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(line, "413") {
+		t.Errorf("the answer is %q with the error %v, want 413", line, err)
 	}
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -64,6 +65,6 @@ func (c *Class) Handler(next http.Handler) http.Handler {
 		}
 		watched, seen := watchStatus(w)
 		next.ServeHTTP(watched, admitted)
-		status = seen.answered()
+		status = cmp.Or(seen.Status(), http.StatusOK)
 	})
 }

@@ -241,12 +241,7 @@ func (a *App) Handler(next http.Handler) http.Handler {
 			return
 		}
 		defer leave()
-
-		failed := true // unless the handler returns
-		defer func() { a.CountAnswer(admitted.Context(), r.RemoteAddr, failed) }()
-		watched, seen := watchStatus(w)
-		next.ServeHTTP(watched, admitted)
-		failed = seen.answered() >= http.StatusInternalServerError
+		a.serveAndCount(next, w, admitted)
 	})
 }
 

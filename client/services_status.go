@@ -7,21 +7,31 @@ import (
 	"net/http"
 )
 
-// watchStatus returns a writer that records the status in seen. Handlers and frameworks find the abilities of a writer by type
+// statusRecorder is a writer that knows its status, as those of Gin and chi do. The status may be 0 until something is written.
+type statusRecorder interface{ Status() int }
+
+// watchStatus returns a writer whose status seen knows. Handlers and frameworks find the abilities of a writer by type
 // assertions, so it has those of the server's own writers.
-func watchStatus(w http.ResponseWriter) (watched http.ResponseWriter, seen *statusWriter) {
-	seen = &statusWriter{ResponseWriter: w}
-	if _, canHijack := w.(http.Hijacker); canHijack {
-		return hijackingWriter{seen}, seen
+func watchStatus(w http.ResponseWriter) (watched http.ResponseWriter, seen statusRecorder) {
+	if recorder, records := w.(statusRecorder); records {
+		return w, recorder
 	}
-	return seen, seen
+
+	own := &statusWriter{ResponseWriter: w}
+	if _, canHijack := w.(http.Hijacker); canHijack {
+		return hijackingWriter{own}, own
+	}
+	return own, own
 }
 
 // statusWriter records the status. http.NewResponseController reaches all other abilities of the writer.
 type statusWriter struct {
 	http.ResponseWriter
-	status int
+	status      int
+	onLateError func() // called for a status from 500 up; may be nil
 }
+
+func (w *statusWriter) Status() int { return w.status }
 
 func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
@@ -36,6 +46,14 @@ func (w *statusWriter) WriteHeader(status int) {
 	isFinal := status >= http.StatusOK || status == http.StatusSwitchingProtocols
 	if w.status == 0 && isFinal {
 		w.status = status
+		if status >= http.StatusInternalServerError && w.onLateError != nil {
+			w.onLateError()
+		}
+	}
+
+	// Only the server's own writer learns from http.MaxBytesReader that it must not wait for the rest of the body.
+	if status == http.StatusRequestEntityTooLarge {
+		w.Header().Set("Connection", "close")
 	}
 	w.ResponseWriter.WriteHeader(status)
 }

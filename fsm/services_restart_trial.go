@@ -14,9 +14,10 @@ type Trial struct {
 	IsNew   bool
 
 	// The other fields are set only for a new instance.
-	Former      []string // ids of live outdated instances that have served
+	Since       uint64   // cluster time since which it has served in this rollout
+	Former      []string // ids of the outdated instances that serve
 	Predecessor string   // id of the ended instance whose place it has, or ""
-	IsAlone     bool     // the service is expected to have one instance
+	IsAlone     bool     // the service has no other instance, and is not expected to
 }
 
 // JudgesErrors reports whether a rollout that judges errors is working on a service.
@@ -25,9 +26,9 @@ func (s *services) JudgesErrors(service string) bool {
 	return p.JudgesErrors && p.Steps[p.Step].Service == service && p.Steps[p.Step].Begun
 }
 
-// TrialOf returns the part of an instance in a rollout. It returns false unless JudgesErrors is true for its service.
+// TrialOf returns the part of an instance in a rollout. It returns false if the instance has none.
 func (s *services) TrialOf(v Instance) (Trial, bool) {
-	if !s.JudgesErrors(v.Service) {
+	if !s.JudgesErrors(v.Service) || !v.getsTraffic() {
 		return Trial{}, false
 	}
 	p, _ := s.rollouts.get(s.working[v.Service])
@@ -36,18 +37,34 @@ func (s *services) TrialOf(v Instance) (Trial, bool) {
 		return Trial{Rollout: p.ID}, true
 	}
 
-	service, _ := s.services.get(v.Service)
-	trial := Trial{Rollout: p.ID, IsNew: true, IsAlone: s.expected(service) <= 1}
+	// A rollback must not fail for an instance that has had the former release all along.
+	record, _ := s.records.get(v.Service)
+	if v.latestStart() < step.Since && !record.suspects(v) {
+		return Trial{}, false
+	}
 
-	// The youngest instances stop last, so they can be compared for the longest time.
-	for _, other := range slices.Backward(s.members[v.Service]) {
-		if len(trial.Former) < formerMax && other.Served && p.isOutdated(step, other) {
-			trial.Former = append(trial.Former, other.ID)
+	trial := Trial{Rollout: p.ID, IsNew: true, Since: p.StartedAt}
+	for _, moment := range v.History {
+		if moment.State == InstanceReady {
+			trial.Since = max(trial.Since, moment.At)
 		}
 	}
 
+	// The youngest instances stop last, so they can be compared for the longest time.
+	others := 0
+	for _, other := range slices.Backward(s.members[v.Service]) {
+		if other.ID == v.ID || !other.getsTraffic() {
+			continue
+		}
+		others++
+		if len(trial.Former) < formerMax && p.isOutdated(step, other) {
+			trial.Former = append(trial.Former, other.ID)
+		}
+	}
+	service, _ := s.services.get(v.Service)
+	trial.IsAlone = others == 0 && s.expected(service) <= 1
+
 	// A suspect may have had the same bad release, whose errors must not excuse a retry.
-	record, _ := s.records.get(v.Service)
 	for _, other := range slices.Backward(s.ended[v.Service]) {
 		hasSamePlace := trial.IsAlone || other.Name == v.Name || other.Successor == v.ID
 		if hasSamePlace && other.Served && p.isOutdated(step, other) && !record.suspects(*other) {
@@ -56,4 +73,9 @@ func (s *services) TrialOf(v Instance) (Trial, bool) {
 		}
 	}
 	return trial, true
+}
+
+// getsTraffic reports whether a load balancer sends requests to the instance. Any other instance answers little more than probes.
+func (v *Instance) getsTraffic() bool {
+	return (v.State == InstanceReady || v.State == InstanceQueued) && v.Failing == ""
 }

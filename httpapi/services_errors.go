@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -15,16 +16,20 @@ func checkRequests(report *api.RequestsBySecond) *refusal {
 	if report == nil {
 		return nil
 	}
-	if len(report.Errors) != len(report.Requests) {
-		return invalid("body.answered.errors", "must have one number for each number of requests")
+
+	if !isPartOf(report.Errors, report.Requests) {
+		return invalid("body.answered.errors", "must have a number for each second, which does not exceed its requests")
 	}
 
-	for i, errors := range report.Errors {
-		if errors > report.Requests[i] {
-			return invalid("body.answered.errors", "must not exceed the requests of the same second, which include the failed ones")
-		}
+	one := cmp.Or(report.OneConnection, &report.CountsBySecond)
+	if !isPartOf(one.Requests, report.Requests) || !isPartOf(one.Errors, report.Errors) || !isPartOf(one.Errors, one.Requests) {
+		return invalid("body.answered.one_connection", "must have numbers for each second, which do not exceed those of all connections")
 	}
 	return nil
+}
+
+func isPartOf(part, whole []uint32) bool {
+	return slices.EqualFunc(part, whole, func(p, w uint32) bool { return p <= w })
 }
 
 // judgeErrors stores the counts of an instance, and fails the rollout that has started it if it is clearly worse than the former release.

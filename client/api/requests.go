@@ -6,8 +6,14 @@ const CountedSecondsMax = 120
 // RequestsBySecond has the requests that an instance has answered in its last whole seconds. Reports may overlap, and the leader takes
 // each second once.
 type RequestsBySecond struct {
-	Last     uint64   `json:"last" maximum:"9007199254740991" doc:"Number of the second that has just ended, by any clock that is never set back, such as the seconds since the start of the process"`
-	Requests []uint32 `json:"requests" maxItems:"120" doc:"Answered requests in each second up to that one, the oldest first. Leave out probes, refusals during a drain or an overload, and requests whose caller has gone"`
+	Last uint64 `json:"last" maximum:"9007199254740991" doc:"Number of the second that has just ended, by any clock that is never set back, such as the seconds since the start of the process"`
+	CountsBySecond
+	OneConnection *CountsBySecond `json:"one_connection,omitempty" doc:"The part of these counts that one connection has caused while it got far more errors than the others, as a scanner does"`
+}
+
+// CountsBySecond has two lists with a number for each second, the oldest first.
+type CountsBySecond struct {
+	Requests []uint32 `json:"requests" maxItems:"120" doc:"Answered requests in each second up to the last, the oldest first. Leave out probes, refusals during a drain or an overload, and requests whose caller has gone"`
 	Errors   []uint32 `json:"errors" maxItems:"120" doc:"How many of them got a server error, such as a status from 500 up"`
 }
 

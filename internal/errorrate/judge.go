@@ -26,6 +26,9 @@ const (
 	// The seconds of two instances do not begin at the same moment, so the neighbouring seconds count as the same time.
 	skewSeconds = 1
 
+	// Beside a scanner, an instance serves at least this share of the requests that an outdated one gets.
+	restShareMin = 1.0 / 3
+
 	// A longer past would let an outage that is over excuse the next release.
 	recentSeconds, usualSeconds = 6, 30
 )
@@ -34,8 +37,12 @@ const (
 type Evidence struct {
 	New Series
 
-	// Former has the sum of the instances that still run the former release.
-	Former Series
+	// OneConnection has the part of New that a single connection has caused while it got far more errors than the others.
+	OneConnection Series
+
+	// Former has the sum of some instances that still run the former release.
+	Former          Series
+	FormerInstances int
 
 	// Predecessor has the last minutes of the instance that the new one has replaced. A host may have had more errors than others all along.
 	Predecessor Series
@@ -61,8 +68,8 @@ func Judge(e Evidence) (v Verdict) {
 	}
 
 	weight, compared, worseSince := 0.0, 0, e.New.first()
-	for i, count := range e.New.Counts {
-		second := e.New.first() + int64(i)
+	for second := e.New.first(); second <= e.New.Last; second++ {
+		count := e.withoutScanner(second)
 		formerSince := func(seconds int64) Count { return e.Former.between(second-seconds, second+skewSeconds).plus(past) }
 		present := formerSince(skewSeconds)
 		if count.Requests == 0 || present.Requests == 0 {
@@ -84,6 +91,27 @@ func Judge(e Evidence) (v Verdict) {
 		}
 	}
 	return Verdict{IsJudged: compared >= verdictSeconds}
+}
+
+// withoutScanner returns the new instance's count of a second. One connection with errors is a scanner or a broken client if it comes on
+// top of the usual traffic, and is then left out. If little is left without it, it is a proxy that brings the usual traffic.
+func (e Evidence) withoutScanner(second int64) Count {
+	count, one := e.New.between(second, second), e.OneConnection.between(second, second)
+	if one.Requests == 0 {
+		return count
+	}
+
+	usual := e.Former.averageRequests(second-recentSeconds, second) / float64(max(1, e.FormerInstances))
+	if e.IsAlone {
+		usual = e.Predecessor.averageRequests(e.Predecessor.first(), e.Predecessor.Last)
+	}
+
+	from := max(e.New.first(), second-recentSeconds)
+	rest := e.New.between(from, second).minus(e.OneConnection.between(from, second))
+	if float64(rest.Requests-rest.Errors)/float64(second-from+1) < restShareMin*usual {
+		return count
+	}
+	return count.minus(one)
 }
 
 // hostRate returns how much more of its requests the predecessor has failed than the other instances at that time.

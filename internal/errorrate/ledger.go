@@ -30,7 +30,8 @@ type Ledger struct {
 }
 
 type instance struct {
-	Series
+	all, oneConnection Series
+
 	reported int64 // the last second that it has reported, by its own clock
 	offset   int64 // from its clock to the cluster's
 }
@@ -78,7 +79,9 @@ func (l *Ledger) Note(state *fsm.State, nowMs uint64, v fsm.Instance, report api
 		return Finding{}
 	}
 
-	evidence := Evidence{New: l.seriesOf(v.ID), Predecessor: l.seriesOf(trial.Predecessor), IsAlone: trial.IsAlone}
+	own := l.instances[v.ID]
+	evidence := Evidence{New: own.all.since(int64(trial.Since / 1000)), OneConnection: own.oneConnection, FormerInstances: len(trial.Former),
+		Predecessor: l.seriesOf(trial.Predecessor), IsAlone: trial.IsAlone}
 	for _, id := range trial.Former {
 		evidence.Former.addAll(l.seriesOf(id))
 	}
@@ -99,28 +102,36 @@ func (l *Ledger) store(now int64, v fsm.Instance, report api.RequestsBySecond) (
 	// The last second of a report has just ended. The report that has arrived soonest shows best when that was.
 	last := int64(report.Last)
 	offset := now - 1 - last
-	if len(own.Counts) == 0 || offset < own.offset || offset > own.offset+delaySecondsMax {
+	isFirst := len(own.all.Counts) == 0
+	if isFirst || offset < own.offset || offset > own.offset+delaySecondsMax {
 		own.offset = offset
 	}
 
-	if len(own.Counts) == 0 {
-		own.reported = last - int64(len(report.Requests))
-	}
-	for i, requests := range report.Requests {
-		if second := last - int64(len(report.Requests)-1-i); second > own.reported {
-			count := Count{Requests: uint64(requests), Errors: uint64(report.Errors[i])}
-			own.add(second+own.offset, count)
-			service.add(second+own.offset, count)
-			added = added.plus(count)
+	for i := range report.Requests {
+		second := last - int64(len(report.Requests)-1-i)
+		if second <= own.reported && !isFirst {
+			continue
+		}
+
+		count := countAt(report.CountsBySecond, i)
+		own.all.add(second+own.offset, count)
+		service.add(second+own.offset, count)
+		added = added.plus(count)
+		if report.OneConnection != nil {
+			own.oneConnection.add(second+own.offset, countAt(*report.OneConnection, i))
 		}
 	}
 	own.reported = max(own.reported, last)
 	return added
 }
 
+func countAt(counts api.CountsBySecond, i int) Count {
+	return Count{Requests: uint64(counts.Requests[i]), Errors: uint64(counts.Errors[i])}
+}
+
 func (l *Ledger) seriesOf(id string) Series {
 	if known := l.instances[id]; known != nil {
-		return known.Series
+		return known.all
 	}
 	return Series{}
 }

@@ -23,7 +23,8 @@ func newFleet(t *testing.T, names ...string) *fleet {
 	f := &fleet{T: t, log: solo.NewStill("n1"), failed: map[string]uint32{}}
 	f.log.Must(t, fsm.PutService{Name: "web", Replicas: uint32(len(names)), MaxUnavailable: 1, MinReadyMs: new(uint64(0))})
 	for _, name := range names {
-		f.start(name+"-1", name, 0)
+		f.register(name+"-1", name, "v1", 0)
+		f.makeReady(name + "-1")
 	}
 	return f
 }
@@ -33,22 +34,35 @@ func (f *fleet) instance(id string) (v fsm.Instance) {
 	return v
 }
 
-func (f *fleet) start(id, name string, failed uint32) {
-	f.log.Must(f, fsm.RegisterInstance{ID: id, Session: id, Service: "web", Name: name, TTLMs: fsm.SessionTTLMaxMs})
-	f.log.Must(f, fsm.SetInstanceReady{ID: id, Incarnation: f.instance(id).Incarnation})
+func (f *fleet) register(id, name, release string, failed uint32) {
+	f.log.Must(f, fsm.RegisterInstance{ID: id, Session: id, Service: "web", Name: name, Release: release, TTLMs: fsm.SessionTTLMaxMs})
 	f.failed[id] = failed
 }
 
-// roll starts a rollout that observes its canary, and replaces that instance.
-func (f *fleet) roll(formerID, id string, failed uint32) (rollout uint64) {
-	command := fsm.RolloutOf(fsm.RolloutRules{Intent: fsm.RolloutRestart, Services: []string{"web"}, Canary: 1, ObserveMs: 600_000})
-	command.Start, command.JudgeErrors = true, true
-	rollout = f.log.Must(f, command).Rollout.ID
+func (f *fleet) makeReady(id string) {
+	f.log.Must(f, fsm.SetInstanceReady{ID: id, Incarnation: f.instance(id).Incarnation})
+}
 
+// begin starts a rollout that observes a canary of some size.
+func (f *fleet) begin(release string, canary uint32) (rollout uint64) {
+	command := fsm.RolloutOf(fsm.RolloutRules{Intent: fsm.RolloutRestart, Services: []string{"web"}, Release: release, Canary: canary, ObserveMs: 600_000})
+	command.Start, command.JudgeErrors = true, true
+	return f.log.Must(f, command).Rollout.ID
+}
+
+// replace ends an instance, and registers one with its name.
+func (f *fleet) replace(formerID, id, release string, failed uint32) {
 	former := f.instance(formerID)
 	f.log.Must(f, fsm.FinishInstance{ID: formerID, Incarnation: former.Incarnation, Left: true})
 	delete(f.failed, formerID)
-	f.start(id, former.Name, failed)
+	f.register(id, former.Name, release, failed)
+}
+
+// roll begins a rollout of v2, and replaces its canary.
+func (f *fleet) roll(formerID, id string, failed uint32) (rollout uint64) {
+	rollout = f.begin("", 1)
+	f.replace(formerID, id, "v2", failed)
+	f.makeReady(id)
 	return rollout
 }
 
@@ -58,7 +72,7 @@ func (f *fleet) serve(seconds int) (isWorse bool) {
 		f.log.Advance(time.Second)
 		f.second++
 		for id, failed := range f.failed {
-			report := api.RequestsBySecond{Last: f.second, Requests: []uint32{10}, Errors: []uint32{failed}}
+			report := api.RequestsBySecond{Last: f.second, CountsBySecond: api.CountsBySecond{Requests: []uint32{10}, Errors: []uint32{failed}}}
 			for _, v := range slices.Repeat([]fsm.Instance{f.instance(id)}, 2) {
 				now := f.log.Now()
 				f.log.View(func(s *fsm.State) { isWorse = f.ledger.Note(s, now, v, report).IsWorse || isWorse })
@@ -101,5 +115,58 @@ func TestLedger_ExcusesTheErrorsOfAHostButNotThoseOfAFailedRelease(t *testing.T)
 			}
 			f.log.Must(t, fsm.CancelRollout{ID: rollout, Failed: true, ForErrors: true, Reason: "it is worse"})
 		}
+	}
+}
+
+func TestLedger_JudgesOnlyWhatAnInstanceAnswersWhileItServesInThisRollout(t *testing.T) {
+	f := newFleet(t, "a", "b", "c")
+	f.serve(30)
+	first := f.begin("v2", 1)
+	f.replace("a-1", "a-2", "v2", 10)
+	isWorse := f.serve(20)
+	f.makeReady("a-2")
+	if f.failed["a-2"] = 0; isWorse || f.serve(10) {
+		t.Fatal("an instance is worse for its errors before it was ready")
+	}
+
+	f.failed["a-2"] = 10
+	if !f.serve(8) {
+		t.Fatal("an instance that fails everything is not worse")
+	}
+	f.log.Must(t, fsm.CancelRollout{ID: first, Failed: true, ForErrors: true, Reason: "it is worse"})
+
+	f.failed["a-2"] = 0
+	f.serve(2)
+	retry := f.begin("v2", 1)
+	if f.serve(10) {
+		t.Error("a retry fails for the errors before it")
+	}
+	if f.failed["a-2"] = 10; !f.serve(8) {
+		t.Error("a retry does not judge the instance that has its release already")
+	}
+	f.log.Must(t, fsm.CancelRollout{ID: retry})
+
+	f.failed["a-2"], f.failed["b-1"] = 0, 10
+	f.log.Must(t, fsm.PutService{Name: "web", Replicas: 3, MaxUnavailable: 1, Freeze: fsm.SwitchOn})
+	if f.begin("v1", 1); f.serve(60) {
+		t.Error("a rollback fails for an instance that has had the former release all along")
+	}
+}
+
+func TestLedger_ComparesOnlyWithInstancesThatGetTraffic(t *testing.T) {
+	f := newFleet(t, "a", "b")
+	f.serve(30)
+	f.roll("a-1", "a-2", 10)
+	f.log.Must(t, fsm.PauseInstance{ID: "b-1", Force: true})
+	if f.serve(20) {
+		t.Error("an instance is worse than one that answers only probes")
+	}
+
+	f = newFleet(t, "a", "b", "c")
+	f.log.Must(t, fsm.PutService{Name: "web", Replicas: 1, MaxUnavailable: 1, MinReadyMs: new(uint64(0))})
+	f.serve(30)
+	f.roll("a-1", "a-2", 10)
+	if f.failed["b-1"], f.failed["c-1"] = 10, 10; f.serve(20) {
+		t.Error("with a declared size that is out of date, an instance is worse although all fail")
 	}
 }

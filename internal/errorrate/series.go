@@ -15,6 +15,12 @@ func (c Count) plus(other Count) Count {
 	return Count{c.Requests + other.Requests, c.Errors + other.Errors}
 }
 
+// minus stops at zero, because the counts come from a client.
+func (c Count) minus(part Count) Count {
+	requests := c.Requests - min(c.Requests, part.Requests)
+	return Count{requests, min(requests, c.Errors-min(c.Errors, part.Errors))}
+}
+
 // rate returns the share of errors, which is 0 without requests.
 func (c Count) rate() float64 { return float64(c.Errors) / float64(max(1, c.Requests)) }
 
@@ -32,6 +38,18 @@ func (s Series) between(from, to int64) (sum Count) {
 }
 
 func (s Series) total() Count { return s.between(s.first(), s.Last) }
+
+// averageRequests returns the average requests in those seconds from one to another that the series has.
+func (s Series) averageRequests(from, to int64) float64 {
+	seconds := min(to, s.Last) - max(from, s.first()) + 1
+	return float64(s.between(from, to).Requests) / float64(max(1, seconds))
+}
+
+// since returns the part of the series from some second on.
+func (s Series) since(second int64) Series {
+	s.Counts = s.Counts[min(max(0, second-s.first()), int64(len(s.Counts))):]
+	return s
+}
 
 // add adds a count to a second, and forgets the seconds that are too old.
 func (s *Series) add(second int64, c Count) {

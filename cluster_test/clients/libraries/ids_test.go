@@ -283,10 +283,9 @@ func TestTyped_IsNotStaleAfterAMigrationThatGivesIDsAnotherForm(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	nodes := w.startNodes(1)
-	x, id := w.blog(nodes.Config()).newIDTable("migrated", "CHAR(36)", ""), uuid.New()
-	adopt := "quiesce cache adopt migrated --key '" + x.template + "'"
-	nodes.Shell().Must(t, adopt)
-	x.exec("INSERT INTO migrated (id) VALUES (?)", id.String())
+	x, id := w.blog(nodes.Config()).newIDTable("migrated", "CHAR(32)", ""), uuid.New()
+	nodes.Shell().Must(t, "quiesce cache adopt migrated --key '"+x.template+"'")
+	x.exec("INSERT INTO migrated (id) VALUES (?)", hex.EncodeToString(id[:]))
 
 	const maxStale = 5 * time.Second // a shorter one makes a busy machine load for every read
 	counters, err := redisquiesce.NewTyped(x.cache, x.template, time.Hour, func(context.Context, uuid.UUID) (int, error) {
@@ -300,9 +299,8 @@ func TestTyped_IsNotStaleAfterAMigrationThatGivesIDsAnotherForm(t *testing.T) {
 		return n, x.cache.Stats().Hits > hits
 	}
 
-	x.exec("UPDATE migrated SET id = REPLACE(id, '-', '')")
-	x.exec("ALTER TABLE migrated MODIFY id CHAR(32)")
-	nodes.Shell().Must(t, adopt+" --yes")
+	x.exec("ALTER TABLE migrated MODIFY id CHAR(36)")
+	x.exec("UPDATE migrated SET id = ?", id.String())
 
 	// The bound is the subject, so the last read comes just after it.
 	x.barrier()

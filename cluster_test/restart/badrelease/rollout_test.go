@@ -39,10 +39,11 @@ func TestRollout_FailsForErrorsOnlyIfTheReleaseIsToBlame(t *testing.T) {
 			w.serve(10)
 			w.roll(failsAThird).want(exitFailed, 1, condemned)
 		},
-		"all requests of one connection fail, and there is no other": func(t *testing.T) {
+		"all requests fail that a proxy sends over one connection, and pings succeed": func(t *testing.T) {
 			w := newWorld(t, oneNode, 2, good)
 			for _, addr := range w.addrs {
 				w.call(addr, "/", 10, time.Minute)
+				w.call(addr, "/ping", 3, time.Minute)
 			}
 			w.roll(failsAll).want(exitFailed, 1, condemned)
 		},
@@ -60,7 +61,7 @@ func TestRollout_FailsForErrorsOnlyIfTheReleaseIsToBlame(t *testing.T) {
 		"errors are ignored on request": func(t *testing.T) {
 			w := newWorld(t, oneNode, 2, good)
 			w.serve(10)
-			w.roll(failsAll, "--ignore-errors").want(0, 2, notJudged+", because this rollout ignores them")
+			w.roll(failsAll, "--ignore-errors").want(0, 2, notJudged+", because the rollout was created with --ignore-errors")
 		},
 		"the database goes down": func(t *testing.T) {
 			w := newWorld(t, oneNode, 2, good)

@@ -18,6 +18,7 @@ func main() {
 		log.Fatal(err)
 	}
 	e := echo.New()
+	e.Use(echo.WrapMiddleware(app.Handler)) // before other middleware, whose work it counts, too
 	e.GET("/readyz", echo.WrapHandler(app.Readiness()))
 	e.POST("/orders", func(c *echo.Context) error {
 		var order struct{ Item string }
@@ -26,5 +27,5 @@ func main() {
 		}
 		return c.String(http.StatusOK, "ordered: "+order.Item+"\n")
 	})
-	os.Exit(app.Run(&http.Server{Addr: cmp.Or(os.Getenv("ADDR"), ":8080"), Handler: app.Handler(e)})) // in place of e.Start
+	os.Exit(app.Run(&http.Server{Addr: cmp.Or(os.Getenv("ADDR"), ":8080"), Handler: e})) // in place of e.Start
 }

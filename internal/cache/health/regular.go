@@ -32,11 +32,12 @@ func (p regularProbe) hasRead(f *Facts, of *mark) (read, stuck bool) {
 type barriers struct {
 	revision  uint64
 	spec      mapping.Spec
-	keyTypes  map[string]string
-	since     time.Time // when this leader began to follow it
-	delivered time.Time // of the last barrier that passed
-	current   time.Time // of the last barrier that passed while no key was wrong or awaited room
-	currentMs uint64    // the same in cluster time, but never withdrawn; see lastCurrentMs
+	columns   []byte            // of the record; a migration changes them within a revision
+	keyTypes  map[string]string // for those columns
+	since     time.Time         // when this leader began to follow it
+	delivered time.Time         // of the last barrier that passed
+	current   time.Time         // of the last barrier that passed while no key was wrong or awaited room
+	currentMs uint64            // the same in cluster time, but never withdrawn; see lastCurrentMs
 	next      *barrier
 	passed    []passed // the last barrier that has settled, and later ones
 	hasPassed bool     // at least one regular barrier has passed

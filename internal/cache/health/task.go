@@ -249,7 +249,6 @@ func (t *Task) barriersOf(m fsm.Mapping) *barriers {
 	if p == nil || p.revision != m.Revision {
 		p = &barriers{revision: m.Revision, since: time.Now(), next: t.newBarrier(m, newBarrierStart())}
 		p.spec = mapping.SpecOf(m.Spec)
-		p.keyTypes = p.spec.KeyTypes(m.Columns)
 		if former := t.caches[m.Name]; former != nil { // a deploy does not make a late cache younger
 			p.currentMs = former.currentMs
 		}

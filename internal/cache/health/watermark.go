@@ -1,6 +1,7 @@
 package health
 
 import (
+	"bytes"
 	"iter"
 	"time"
 
@@ -48,6 +49,10 @@ func (t *Task) freshness(v view) map[string][]Freshness {
 	byTarget := map[string][]Freshness{}
 	v.Mappings("", func(m fsm.Mapping) bool {
 		all := t.barriersOf(m)
+		if !bytes.Equal(all.columns, m.Columns) {
+			all.columns, all.keyTypes = m.Columns, all.spec.KeyTypes(m.Columns)
+		}
+
 		cache := Freshness{Cache: m.Name, Revision: m.Revision, Spec: all.spec, KeyTypes: all.keyTypes, AsOf: all.current}
 		caches := byTarget[m.Target]
 		if !all.idle {

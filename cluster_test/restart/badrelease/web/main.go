@@ -31,6 +31,7 @@ func main() {
 	r := gin.New()
 	r.Use(gin.RecoveryWithWriter(nil), ginquiesce.Gate(app))
 	r.GET("/readyz", ginquiesce.Readiness(app))
+	r.GET("/ping", func(*gin.Context) {})
 	r.GET("/", func(c *gin.Context) {
 		if n := requests.Add(1); panicEvery > 0 && n%panicEvery == 0 {
 			panic("the release is bad")
