@@ -30,7 +30,8 @@ type Election struct {
 // A Client without a Logger returns every refusal, because nobody would learn why it waits.
 //
 // It also fails if the access token lacks the permission for an election in which this Client has never been a candidate. That is
-// rather a mistake of a new release, whose rollout should fail.
+// rather a mistake of a new release, whose rollout should fail. But in work of [App.Go] that is not [Essential], it goes on trying,
+// because an error would only end that work for good.
 func (e *Election) Campaign(ctx context.Context, value string, opts ...LockOption) (*Leadership, error) {
 	candidacies := &e.locking.client.candidacies
 	opts = append(slices.Clip(opts), Value(value), alsoOnQueued(func() { candidacies.add(e.name) }))
@@ -60,7 +61,7 @@ func (e *Election) mayTryAgain(ctx context.Context, err error, opts []LockOption
 	o, _ := c.lockOptions(ctx, opts) // err has the same error
 	isCallersChoice := o.limited || errors.As(err, new(*DeadlockError))
 	leadsAlready := o.owned && errors.Is(err, refusal(api.CodeLockHeld))
-	wasNeverAllowed := errors.Is(err, refusal(api.CodeForbidden)) && !c.candidacies.mayHave(e.name)
+	wasNeverAllowed := errors.Is(err, refusal(api.CodeForbidden)) && !c.candidacies.mayHave(e.name) && !wouldFailUnnoticed(ctx)
 	isCallersMistake := leadsAlready || wasNeverAllowed || errors.Is(err, ErrLockOptions) || invalidRequest(err)
 	isOver := ctx.Err() != nil || c.life.Err() != nil || errors.Is(err, ErrStopping)
 	if isCallersChoice || isCallersMistake || isOver || c.silent || c.local != nil {

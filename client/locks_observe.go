@@ -43,7 +43,7 @@ func (c *Client) Observe(ctx context.Context, election string) iter.Seq2[Leader,
 		var warnings sparse
 		for attempt := 1; ; attempt++ {
 			err := o.stream(ctx)
-			wasNeverAllowed := o.last == nil && errors.Is(err, refusal(api.CodeForbidden))
+			wasNeverAllowed := o.last == nil && errors.Is(err, refusal(api.CodeForbidden)) && !wouldFailUnnoticed(ctx)
 			var refused *Error
 			switch {
 			case o.left:

@@ -85,7 +85,16 @@ func (b *background) protected(ctx context.Context, w *worker) (err error) {
 			logPanic(b.app.log, fmt.Sprintf("background work %q", w.name), p)
 		}
 	}()
-	return w.run(ctx)
+	return w.run(context.WithValue(ctx, dispensableKey{}, !w.essential))
+}
+
+// dispensableKey is the context key that says whether the instance goes on after its background work has failed.
+type dispensableKey struct{}
+
+// wouldFailUnnoticed reports whether a context belongs to background work whose failure neither ends the instance nor fails a rollout.
+func wouldFailUnnoticed(ctx context.Context) bool {
+	isDispensable, _ := ctx.Value(dispensableKey{}).(bool)
+	return isDispensable
 }
 
 func (b *background) ended(w *worker, at *lifecycle, err error) {

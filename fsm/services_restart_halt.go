@@ -9,20 +9,23 @@ import (
 // This file has the two cases of rule 8 in which only a rollout with HaltsEarly fails.
 
 // mayLeaveAbsent reports whether a step that lacks only absent instances may go on to the later services. If the platform has tried the
-// release before the rollout, hosts on which it does not start look like dead ones. So a rollout must have seen the release start, or a
-// later service must have suspects, which a rollback has to reach.
+// release before the rollout, hosts on which it does not start look like dead ones. So a rollout must have seen the release start, or it
+// must be the rollback of a later service. That service then has suspects, or its outdated instances have all started after the step's
+// service had the release.
 func (r restartRun) mayLeaveAbsent() bool {
 	if !r.p.HaltsEarly || r.Stopped > 0 || r.hasPassedBefore() {
 		return true
 	}
 
+	oldest := r.s.members[r.step.Service][0].latestStart() // the step has at least one proven instance
 	return slices.ContainsFunc(r.p.Steps[r.p.Step+1:], func(later RolloutStep) bool {
 		record, _ := r.s.records.get(later.Service)
-		isOutdatedSuspect := func(v Instance) bool {
-			hasRelease := r.p.Rules.Release != "" && v.Release == r.p.Rules.Release
-			return record.suspects(v) && !hasRelease
-		}
-		return r.s.countMembers(later.Service, isOutdatedSuspect) > 0
+		isOutdated := func(v Instance) bool { return r.p.Rules.Release == "" || v.Release != r.p.Rules.Release }
+		suspects := r.s.countMembers(later.Service, func(v Instance) bool { return isOutdated(v) && record.suspects(v) })
+
+		outdated := r.s.countMembers(later.Service, isOutdated)
+		younger := r.s.countMembers(later.Service, func(v Instance) bool { return isOutdated(v) && v.started() > oldest })
+		return suspects > 0 || (outdated > 0 && younger == outdated)
 	})
 }
 

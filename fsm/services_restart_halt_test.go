@@ -83,6 +83,17 @@ func TestHalt_RollbackReachesALaterServiceBesideADeadHost(t *testing.T) {
 	h.wantWeb(web, InstanceDraining)
 }
 
+func TestHalt_RollbackOfAReleaseThatHasSucceededReachesALaterServiceBesideADeadHost(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 3}, 3)
+	web := h.startWeb("v2")
+	h.die(2)
+
+	h.startBoth(RolloutRules{Release: "v1"}, true)
+	h.pass(RestartWaitDefaultMs)
+	h.wantWeb(web, InstanceDraining)
+}
+
 func TestHalt_RetryReachesALaterServiceBesideADeadHost(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, PutService{Replicas: 3, MaxUnavailable: 2}, 3)

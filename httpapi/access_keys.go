@@ -96,7 +96,14 @@ func formOfKey(key string, patterns []string) string {
 			known = max(known, len(fixed))
 		}
 	}
-	return key[:known] + partOfKey.ReplaceAllString(key[known:], "*")
+
+	spelledOut := partOfKey.FindAllString(strings.Join(patterns, ":"), -1)
+	return key[:known] + partOfKey.ReplaceAllStringFunc(key[known:], func(part string) string {
+		if slices.Contains(spelledOut, part) {
+			return part
+		}
+		return "*"
+	})
 }
 
 // differencesShown returns the examples of a reconciliation. It masks their values again, because they may have been stored when a

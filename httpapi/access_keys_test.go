@@ -108,6 +108,7 @@ func TestCleanup_ShowsOnlyTheFormOfKeysThatNoHarmlessCacheHas(t *testing.T) {
 	e.storeCache("countries", mapping.JSON, 1, "code")
 	for _, c := range []struct{ cache, pattern, keys, want string }{
 		{"", "gates:*", "gates:pluma gates:plumb gates:plumc:west", "gates:* gates:*:*"},
+		{"", "carts:*:draft", "carts:pluma:draft", "carts:*:draft"},
 		{"", "ga*", "gates_pluma gates/7", "ga* ga*/*"},
 		{"countries", "countries:*", "countries:pear", "countries:pear"},
 	} {

@@ -406,6 +406,9 @@ func writeDifference(w io.Writer, d api.Difference) {
 	table, cache := sides(d)
 	if d.ExpectedAt == 0 || d.ActualAt == 0 || d.Class != api.VerdictStale {
 		fmt.Fprintf(w, "  table  %s\n  cache  %s\n", cut(table, differenceWidth), cut(cache, differenceWidth))
+		if d.Expected == text.Hidden && d.Member != "" {
+			fmt.Fprintf(w, "  field  %s\n", plain(d.Member))
+		}
 		return
 	}
 	inTable, inCache := shownBefore(d.Expected, d.ExpectedAt), shownBefore(d.Actual, d.ActualAt)

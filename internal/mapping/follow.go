@@ -46,10 +46,12 @@ func (s Spec) Follow(was, now []Column) Followed {
 		switch {
 		case !old.keepsTexts(c), changesKeys, refolded:
 			return Followed{Columns: was, Changed: s.changed(now, describeChange(old, c))}
-		case old.IsBoolean() != c.IsBoolean() && s.writes() && s.formatsAsBool(old):
+		case old.IsBoolean() && !c.IsBoolean() && s.writes() && s.formatsAsBool(old):
 			reason := describeChange(old, c) + ", and format bool writes 2 as true in any type but tinyint(1)"
 			return Followed{Columns: was, Changed: s.changed(now, reason)}
 		case old.Kind != c.Kind && s.Codec == CodecShortFloat: // a DOUBLE has all its digits
+			needs = append(needs, describeChange(old, c))
+		case !old.IsBoolean() && c.IsBoolean() && s.writes() && s.formatsAsBool(old): // a key may have true for 2
 			needs = append(needs, describeChange(old, c))
 		case !old.fitsInto(c):
 			needs = append(needs, describeChange(old, c))

@@ -14,9 +14,14 @@ import (
 func (s Spec) Keeps(key string) bool {
 	matches := func(pattern string) bool { return matchesStars(pattern, key) }
 	return slices.ContainsFunc(s.Keep, func(entry string) bool {
-		// A comma also separates the items of a list with a misspelled one, whereas a space may then be a part of a key.
 		items, isList := s.itemsLikeKeys(entry)
-		mayBeList := isList || strings.Contains(entry, ",")
+		if isList || len(items) == 0 {
+			return matches(entry) || slices.ContainsFunc(items, matches)
+		}
+
+		// A comma also separates the items of a list with a misspelled one, whereas a space may then be a part of a key. But nobody
+		// lists further items beside one that keeps everything, so user:*,* means the keys with a comma.
+		mayBeList := strings.Contains(entry, ",") && !slices.ContainsFunc(items, func(item string) bool { return slices.Contains(s.KeepingAll(), item) })
 		return matches(entry) || (mayBeList && slices.ContainsFunc(items, matches))
 	})
 }
@@ -82,7 +87,7 @@ func (s Spec) itemsLikeKeys(entry string) (items []string, isList bool) {
 func (s Spec) CheckKeep(stored Spec, spellList func(patterns []string) string) (refusal string, warnings []string) {
 	for _, entry := range s.Keep {
 		for _, pattern := range s.SplitKeep(entry) {
-			isStored := slices.Contains(stored.Keep, entry) || slices.Contains(stored.Keep, pattern)
+			isStored := slices.ContainsFunc(stored.Keep, func(old string) bool { return slices.Contains(stored.SplitKeep(old), pattern) })
 			switch why := s.whyUnprotected(pattern, spellList); {
 			case why == "":
 			case isStored && stored.isUnderPrefix(pattern) == s.isUnderPrefix(pattern):

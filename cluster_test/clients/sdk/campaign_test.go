@@ -60,13 +60,21 @@ func TestElection_ReturnsAMissingPermissionOnlyIfItNeverHadIt(t *testing.T) {
 		time.Sleep(time.Second) // in which it leaves the queue
 
 		cluster.FailNext(math.MaxInt32, api.CodeForbidden, "/v1/batch", "/v1/elections/observe")
+		inJob := make(chan error)
+		must(t, follower.Go("optional", func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			inJob <- errOf(follower.Election("optional").Campaign(ctx, ""))
+			return nil
+		}))
 		for call, c := range map[string]struct {
 			err   error
 			waits bool
 		}{
-			"a new campaign":        {errOf(follower.Election("new").Campaign(within(t, time.Minute), "")), false},
-			"a new observer":        {firstError(follower.Client().Observe(within(t, time.Minute), "new")), false},
-			"a follower's campaign": {errOf(follower.Election("followed").Campaign(within(t, time.Minute), "")), true},
+			"a job that is not essential": {<-inJob, true},
+			"a new campaign":              {errOf(follower.Election("new").Campaign(within(t, time.Minute), "")), false},
+			"a new observer":              {firstError(follower.Client().Observe(within(t, time.Minute), "new")), false},
+			"a follower's campaign":       {errOf(follower.Election("followed").Campaign(within(t, time.Minute), "")), true},
 		} {
 			if !errors.Is(c.err, &client.Error{Code: api.CodeForbidden}) || errors.Is(c.err, context.DeadlineExceeded) != c.waits {
 				t.Errorf("%s returns %v, want the refusal, after waiting: %t", call, c.err, c.waits)

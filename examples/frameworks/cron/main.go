@@ -66,9 +66,12 @@ func schedule(app *client.App, name, spec string, work job) error {
 		func() float64 { return float64(lastSuccess.Load()) }, "name", name)
 
 	return app.Go(name, func(ctx context.Context) error {
+		var running atomic.Int64
 		var failedInDrain atomic.Bool
 		scheduler := cron.New(cron.WithChain(cron.Recover(cron.DefaultLogger)))
 		scheduler.Schedule(times, cron.FuncJob(func() {
+			running.Add(1)
+			defer running.Add(-1)
 			due := scheduler.Entries()[0].Prev.UTC()
 			switch ran, err := runOnce(app.Cutoff(), app, name, due, work); { // only a deadline interrupts a run
 			case err != nil:
@@ -81,7 +84,10 @@ func schedule(app *client.App, name, spec string, work job) error {
 
 		scheduler.Start()
 		<-ctx.Done()
-		<-scheduler.Stop().Done() // the drain waits for a run that has begun
+		for running.Load() > 0 { // the drain waits for a run that has begun; the scheduler goes on, because the drain may be undone
+			time.Sleep(50 * time.Millisecond)
+		}
+		<-scheduler.Stop().Done()
 		if failedInDrain.Load() {
 			return errors.New("its last run was not finished")
 		}
