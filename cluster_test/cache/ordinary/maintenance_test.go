@@ -32,8 +32,6 @@ func (w *world) withoutNodes(work func()) {
 func (d *day) withoutCluster(work func()) {
 	d.unlock()
 	d.withoutNodes(work)
-
-	// After a long outage, the client waits only 50 ms for the cluster, and a node may not know the new leader yet.
 	d.cluster.AwaitReady()
 	d.takeLocks()
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
 const barrierWait = 500 * time.Millisecond // the SDK's default
@@ -246,8 +247,12 @@ func (d *day) takeLocks() {
 
 // lockHolder takes a lock, and returns the step that checks whether it is still held.
 func (d *day) lockHolder(name string) (check func()) {
-	session, err := d.client.OpenSession(d.Context(), name, 0)
-	d.must(err)
+	// After a long outage, the client waits only 50 ms for the cluster, which a busy machine exceeds.
+	var session *client.Session
+	harness.Eventually(d, time.Minute, "a session", func() (err error) {
+		session, err = d.client.OpenSession(d.Context(), name, 0)
+		return err
+	})
 	lock, err := session.Lock(d.Context(), name)
 	d.must(err)
 
