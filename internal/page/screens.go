@@ -173,7 +173,7 @@ func rollout(r *reader) data {
 			found.Steps[i].Targets, cut = open[:min(len(open), targetsMax)], true
 		}
 	}
-	
+
 	errors := map[string]string{}
 	for _, step := range found.Steps {
 		errors[step.Service] = explain.StepErrors(*found, step)
