@@ -30,8 +30,8 @@ type Election struct {
 // A Client without a Logger returns every refusal, because nobody would learn why it waits.
 //
 // It also fails if the access token lacks the permission for an election in which this Client has never been a candidate. That is
-// rather a mistake of a new release, whose rollout should fail. But in work of [App.Go] that is not [Essential], it goes on trying,
-// because an error would only end that work for good.
+// rather a mistake of a new release, whose rollout should fail. But with the context of [App.Go] for work that is not [Essential], it
+// goes on trying, because an error would only end that work for good.
 func (e *Election) Campaign(ctx context.Context, value string, opts ...LockOption) (*Leadership, error) {
 	candidacies := &e.locking.client.candidacies
 	opts = append(slices.Clip(opts), Value(value), alsoOnQueued(func() { candidacies.add(e.name) }))

@@ -17,7 +17,12 @@ func (r restartRun) mayLeaveAbsent() bool {
 		return true
 	}
 
-	oldest := r.s.members[r.step.Service][0].latestStart() // the step has at least one proven instance
+	// The service may have no live instance, because a worker that recycles itself also counts between two lives.
+	oldest := uint64(TokenMax)
+	for _, v := range r.s.members[r.step.Service] {
+		oldest = min(oldest, v.latestStart())
+	}
+
 	return slices.ContainsFunc(r.p.Steps[r.p.Step+1:], func(later RolloutStep) bool {
 		record, _ := r.s.records.get(later.Service)
 		isOutdated := func(v Instance) bool { return r.p.Rules.Release == "" || v.Release != r.p.Rules.Release }
@@ -29,16 +34,20 @@ func (r restartRun) mayLeaveAbsent() bool {
 	})
 }
 
-// hasPassedBefore reports whether an unsuccessful rollout of the same release has gone on from the step's service. A retry has nothing left
-// to restart there.
+// hasPassedBefore reports whether an earlier rollout has shown that the same release starts in the step's service. A retry or a rollback
+// has nothing left to restart there.
 func (r restartRun) hasPassedBefore() (hasPassed bool) {
 	if r.p.Rules.Release == "" {
 		return false
 	}
 
-	isThisService := func(step RolloutStep) bool { return step.Service == r.step.Service }
 	r.s.Rollouts(0, func(p Rollout) bool {
-		hasPassed = p.Rules.Release == r.p.Rules.Release && p.State != RolloutSucceeded && slices.ContainsFunc(p.Steps[:p.Step], isThisService)
+		at := slices.IndexFunc(p.Steps, func(step RolloutStep) bool { return step.Service == r.step.Service })
+		if at >= 0 && p.Rules.Release == r.p.Rules.Release {
+			g := p.Steps[at].Progress
+			hasRestartedAllOthers := g != nil && g.Stopped > 0 && (g.LacksOnlyAbsent || p.State == RolloutSucceeded)
+			hasPassed = hasRestartedAllOthers || (at < p.Step && p.State != RolloutSucceeded)
+		}
 		return !hasPassed
 	})
 	return hasPassed

@@ -94,6 +94,41 @@ func TestHalt_RollbackOfAReleaseThatHasSucceededReachesALaterServiceBesideADeadH
 	h.wantWeb(web, InstanceDraining)
 }
 
+func TestHalt_RollbackReachesALaterServiceAfterTheEarlierOneWasRolledBackAlone(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 3, MaxUnavailable: 2}, 3)
+	web := h.startWeb("v2")
+	h.die(2)
+
+	h.release = "v0"
+	h.startAnother(RolloutRules{Release: "v0"})
+	h.wantRestarted(0, 1)
+	h.pass(RestartWaitDefaultMs)
+	h.wantHosts(RolloutFailed, "")
+
+	h.startBoth(RolloutRules{Release: "v0"}, true)
+	h.pass(RestartWaitDefaultMs)
+	h.wantWeb(web, InstanceDraining)
+}
+
+func TestHalt_StepMayEndWhileItsOnlyWorkerIsBetweenTwoLives(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, PutService{Replicas: 2}, 2)
+	web := h.startWeb("v1")
+	h.release = "v2"
+	h.sigterm(0)
+	h.sigterm(1)
+	h.start(0)
+	h.pass(testMinReadyMs)
+
+	h.startBoth(RolloutRules{Release: "v2"}, true)
+	h.pass(RestartWaitDefaultMs / 2)
+	h.do(FinishInstance{ID: h.current[0], Incarnation: h.incarnation(h.current[0]), Left: true, Intent: IntentRestart})
+	h.pass(RestartWaitDefaultMs / 2)
+	h.wantHosts(RolloutFailed, "later services were left alone")
+	h.wantWeb(web, InstanceReady)
+}
+
 func TestHalt_RetryReachesALaterServiceBesideADeadHost(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, PutService{Replicas: 3, MaxUnavailable: 2}, 3)

@@ -14,10 +14,10 @@ type Trial struct {
 	IsNew   bool
 
 	// The other fields are set only for a new instance.
-	Since       uint64   // cluster time since which it has served in this rollout
-	Former      []string // ids of the outdated instances that serve
-	Predecessor string   // id of the ended instance whose place it has, or ""
-	IsAlone     bool     // the service has no other instance, and is not expected to
+	Since   uint64   // cluster time since which it has served in this rollout
+	Former  []string // ids of the outdated instances that serve
+	Stopped []string // ids of the outdated ones that have left the load balancer in this rollout; with IsAlone, its predecessor comes first
+	IsAlone bool     // the service has no other instance, and is not expected to
 }
 
 // JudgesErrors reports whether a rollout that judges errors is working on a service.
@@ -65,11 +65,13 @@ func (s *services) TrialOf(v Instance) (Trial, bool) {
 	trial.IsAlone = others == 0 && s.expected(service) <= 1
 
 	// A suspect may have had the same bad release, whose errors must not excuse a retry.
-	for _, other := range slices.Backward(s.ended[v.Service]) {
-		hasSamePlace := trial.IsAlone || other.Name == v.Name || other.Successor == v.ID
-		if hasSamePlace && other.Served && p.isOutdated(step, other) && !record.suspects(*other) {
-			trial.Predecessor = other.ID
-			break
+	for _, roster := range []roster{s.members, s.ended} {
+		for _, other := range slices.Backward(roster[v.Service]) {
+			isRecent := other.State.Live() || other.EndedAt >= p.StartedAt || trial.IsAlone
+			hasStopped := isRecent && other.Served && !other.getsTraffic()
+			if len(trial.Stopped) < formerMax && hasStopped && p.isOutdated(step, other) && !record.suspects(*other) {
+				trial.Stopped = append(trial.Stopped, other.ID)
+			}
 		}
 	}
 	return trial, true

@@ -44,11 +44,12 @@ type Evidence struct {
 	Former          Series
 	FormerInstances int
 
-	// Predecessor has the last minutes of the instance that the new one has replaced. A host may have had more errors than others all along.
-	Predecessor Series
+	// Stopped has the last minutes of instances that the rollout has stopped. One of them may have had more errors than the others all
+	// along, because of its host or of a client, and a new instance may have taken those over.
+	Stopped []Series
 
-	// IsAlone means that the service has one instance, so that only its predecessor can be compared with it.
-	IsAlone bool
+	// Predecessor has the last minutes of the former instance of a service that has only one. It is zero for any other service.
+	Predecessor Series
 }
 
 // Verdict is the result of [Judge].
@@ -62,10 +63,9 @@ type Verdict struct {
 
 // Judge reports whether a new instance fails clearly more of its requests than the former release.
 func Judge(e Evidence) (v Verdict) {
-	hostRate, past := e.hostRate(), Count{}
-	if e.IsAlone {
-		past = e.Predecessor.total()
-	}
+	inheritedRate := e.inheritedRate()
+	past := e.Predecessor.total()
+	lastRate := e.Predecessor.between(e.Predecessor.Last-recentSeconds, e.Predecessor.Last).rate()
 
 	weight, compared, worseSince := 0.0, 0, e.New.first()
 	for second := e.New.first(); second <= e.New.Last; second++ {
@@ -83,9 +83,9 @@ func Judge(e Evidence) (v Verdict) {
 
 		// When a shared server fails, the former release has more errors than usual too. The present second shows that soonest, and the
 		// recent ones show it for few requests.
-		formerRate := max(present.rate(), formerSince(recentSeconds).rate(), formerSince(usualSeconds).likelyRate())
+		formerRate := max(lastRate, present.rate(), formerSince(recentSeconds).rate(), formerSince(usualSeconds).likelyRate())
 
-		weight = max(0, weight+min(secondWeightMax, weigh(count, formerRate+hostRate)))
+		weight = max(0, weight+min(secondWeightMax, weigh(count, formerRate+inheritedRate)))
 		if weight > verdictWeight {
 			return e.condemn(worseSince, second)
 		}
@@ -101,10 +101,8 @@ func (e Evidence) withoutScanner(second int64) Count {
 		return count
 	}
 
-	usual := e.Former.averageRequests(second-recentSeconds, second) / float64(max(1, e.FormerInstances))
-	if e.IsAlone {
-		usual = e.Predecessor.averageRequests(e.Predecessor.first(), e.Predecessor.Last)
-	}
+	usual := e.Former.averageRequests(second-recentSeconds, second)/float64(max(1, e.FormerInstances)) +
+		e.Predecessor.averageRequests(e.Predecessor.first(), e.Predecessor.Last)
 
 	from := max(e.New.first(), second-recentSeconds)
 	rest := e.New.between(from, second).minus(e.OneConnection.between(from, second))
@@ -114,13 +112,18 @@ func (e Evidence) withoutScanner(second int64) Count {
 	return count.minus(one)
 }
 
-// hostRate returns how much more of its requests the predecessor has failed than the other instances at that time.
-func (e Evidence) hostRate() float64 {
-	if e.IsAlone {
-		return 0
+// inheritedRate returns how much more of its requests the worst stopped instance has failed than the others at that time.
+func (e Evidence) inheritedRate() (rate float64) {
+	ownRequests := e.New.averageRequests(e.New.first(), e.New.Last)
+	for _, stopped := range e.Stopped {
+		others := e.Former.between(stopped.first(), stopped.Last)
+		excess := stopped.total().rate() - others.rate()
+
+		// An instance that has answered only a few probes cannot pass on more errors than that.
+		theirRequests := stopped.averageRequests(stopped.first(), stopped.Last)
+		rate = max(rate, excess*min(1, max(1, theirRequests)/max(1, ownRequests)))
 	}
-	others := e.Former.between(e.Predecessor.first(), e.Predecessor.Last)
-	return max(0, e.Predecessor.total().rate()-others.rate())
+	return rate
 }
 
 // weigh returns the logarithm of how much likelier a count is with a bad release than with a good one.
@@ -135,9 +138,5 @@ func weigh(c Count, formerRate float64) float64 {
 }
 
 func (e Evidence) condemn(from, to int64) Verdict {
-	v := Verdict{IsJudged: true, IsWorse: true, New: e.New.between(from, to), Former: e.Former.between(from, to)}
-	if e.IsAlone {
-		v.Former = e.Predecessor.total()
-	}
-	return v
+	return Verdict{IsJudged: true, IsWorse: true, New: e.New.between(from, to), Former: e.Former.between(from, to).plus(e.Predecessor.total())}
 }

@@ -79,20 +79,32 @@ func (l *Ledger) Note(state *fsm.State, nowMs uint64, v fsm.Instance, report api
 		return Finding{}
 	}
 
-	own := l.instances[v.ID]
-	evidence := Evidence{New: own.all.since(int64(trial.Since / 1000)), OneConnection: own.oneConnection, FormerInstances: len(trial.Former),
-		Predecessor: l.seriesOf(trial.Predecessor), IsAlone: trial.IsAlone}
-	for _, id := range trial.Former {
-		evidence.Former.addAll(l.seriesOf(id))
-	}
+	evidence := l.evidence(v.ID, trial)
 	verdict := Judge(evidence)
 
 	figures.New = figures.New.plus(added)
 	figures.isJudged = figures.isJudged || verdict.IsJudged
-	if past := evidence.Predecessor.total(); trial.IsAlone && past.Requests > 0 {
+	if past := evidence.Predecessor.total(); past.Requests > 0 {
 		figures.Former = past
 	}
 	return Finding{Verdict: verdict, Rollout: trial.Rollout}
+}
+
+func (l *Ledger) evidence(id string, trial fsm.Trial) Evidence {
+	own := l.instances[id]
+	e := Evidence{New: own.all.since(int64(trial.Since / 1000)), OneConnection: own.oneConnection, FormerInstances: len(trial.Former)}
+	if trial.IsAlone && len(trial.Stopped) > 0 {
+		e.Predecessor = l.seriesOf(trial.Stopped[0])
+		return e
+	}
+
+	for _, id := range trial.Former {
+		e.Former.addAll(l.seriesOf(id))
+	}
+	for _, id := range trial.Stopped {
+		e.Stopped = append(e.Stopped, l.seriesOf(id))
+	}
+	return e
 }
 
 // store adds the seconds that an instance has not reported before, and returns their sum.

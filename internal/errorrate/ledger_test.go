@@ -170,3 +170,17 @@ func TestLedger_ComparesOnlyWithInstancesThatGetTraffic(t *testing.T) {
 		t.Error("with a declared size that is out of date, an instance is worse although all fail")
 	}
 }
+
+func TestLedger_ExcusesTheErrorsOfAClientThatComesFromAStoppedInstance(t *testing.T) {
+	f := newFleet(t, "a", "b", "c")
+	f.failed["b-1"] = 4
+	f.serve(30)
+	f.roll("a-1", "a-2", 0)
+	f.serve(10)
+
+	f.log.Must(t, fsm.FinishInstance{ID: "b-1", Incarnation: f.instance("b-1").Incarnation, Left: true})
+	delete(f.failed, "b-1")
+	if f.failed["a-2"] = 4; f.serve(30) {
+		t.Error("an instance is worse for the errors that a stopped one has had")
+	}
+}

@@ -66,7 +66,7 @@ func (p *process) serve(second int64, sharedShare float64) {
 // simulate returns how many instances the release has reached when its rollout fails, or 0 if that succeeds.
 func simulate(random *rand.Rand, load traffic) (reached int) {
 	var former, started []*process
-	var predecessors []Series
+	var stopped []Series
 	now, troubleAt := int64(0), int64(pastSeconds+random.IntN(instances*minReady))
 	pass := func(seconds int) (isWorse bool) {
 		for range seconds {
@@ -83,9 +83,9 @@ func simulate(random *rand.Rand, load traffic) (reached int) {
 				}
 				p.serve(now, sharedShare)
 			}
-			for i, p := range started {
+			for _, p := range started {
 				p.serve(now, sharedShare)
-				isWorse = isWorse || Judge(Evidence{New: p.Series, Former: sum, Predecessor: predecessors[i]}).IsWorse
+				isWorse = isWorse || Judge(Evidence{New: p.Series, Former: sum, Stopped: stopped}).IsWorse
 			}
 			now++
 		}
@@ -99,7 +99,7 @@ func simulate(random *rand.Rand, load traffic) (reached int) {
 
 	observeSeconds := *observe
 	for reached = 1; reached <= instances; reached++ {
-		predecessors = append(predecessors, former[0].Series)
+		stopped = append(stopped, former[0].Series)
 		former = former[1:]
 		if pass(drainSeconds) {
 			return reached

@@ -67,7 +67,7 @@ func schedule(app *client.App, name, spec string, work job) error {
 
 	return app.Go(name, func(ctx context.Context) error {
 		var running atomic.Int64
-		var failedInDrain atomic.Bool
+		var failedInDrain atomic.Value // the context of that drain; one that is undone gets another
 		scheduler := cron.New(cron.WithChain(cron.Recover(cron.DefaultLogger)))
 		scheduler.Schedule(times, cron.FuncJob(func() {
 			running.Add(1)
@@ -76,7 +76,9 @@ func schedule(app *client.App, name, spec string, work job) error {
 			switch ran, err := runOnce(app.Cutoff(), app, name, due, work); { // only a deadline interrupts a run
 			case err != nil:
 				app.Logger().Error("a scheduled run has failed", "job", name, "due", due, "error", err)
-				failedInDrain.Store(ctx.Err() != nil)
+				if drain := app.Context(); drain.Err() != nil {
+					failedInDrain.Store(drain)
+				}
 			case ran:
 				lastSuccess.Store(time.Now().Unix())
 			}
@@ -88,7 +90,7 @@ func schedule(app *client.App, name, spec string, work job) error {
 			time.Sleep(50 * time.Millisecond)
 		}
 		<-scheduler.Stop().Done()
-		if failedInDrain.Load() {
+		if failedInDrain.Load() == app.Context() {
 			return errors.New("its last run was not finished")
 		}
 		return nil
