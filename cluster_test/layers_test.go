@@ -44,7 +44,7 @@ var owners = map[string][]string{
 	"github.com/go-mysql-org/go-mysql/": {"internal/backend/binlog"},
 	"github.com/redis/go-redis/":        {"internal/backend/rediscache", "client/redisquiesce", "cluster_test", "examples"},
 
-	"github.com/gin-gonic/gin":       {"httpapi", "client/ginquiesce", "examples"},
+	"github.com/gin-gonic/gin":       {"httpapi", "client/ginquiesce", "examples", "cluster_test/restart/badrelease/web"},
 	"github.com/danielgtaylor/huma/": {"httpapi"},
 	"github.com/prometheus/client_":  {"httpapi", "internal/node"},
 	"github.com/spf13/":              {"cmd/quiesce"},
