@@ -52,11 +52,11 @@ func (w *world) addCache(t harness.T) {
 	if n := must(t, w.tab, chromedp.Evaluate[int](`document.querySelectorAll("main img").length`)); n > 0 {
 		t.Error("a value has become an image")
 	}
-	w.press(t, "Keys expire after", "7d"+enter)
-	w.await(t, "After 7 days")
-	w.press(t, " password", " ")
+	w.press(t, "Keys expire after", "3d"+enter)
+	w.await(t, "After 3 days")
+	w.press(t, "Keys expire after", "7d")
 	w.press(t, "Add the cache", enter)
-	w.await(t, "This is the new plan") // the plan that was shown had a warning about that column
+	w.await(t, "This is the new plan", "After 7 days") // the plan that was shown had another expiry
 	w.press(t, "Add the cache", enter)
 	w.await(t, "The cache was added.", "customers is in step", "first fill: 299 written", "customers:{id}")
 	w.shoot(t, "add-done")
