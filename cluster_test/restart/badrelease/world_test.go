@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -46,8 +47,9 @@ func newWorld(t *testing.T, nodes harness.Options, instances int, release string
 
 	for i := range instances {
 		w.addrs = append(w.addrs, harness.FreeAddr(t))
-		w.shell.With("ADDR="+w.addrs[i], fmt.Sprint("QUIESCE_INSTANCE=w", i), "NEEDS="+w.dependency(), "PROGRAM="+harness.Build(t, "", program)).
+		supervisor := w.shell.With("ADDR="+w.addrs[i], fmt.Sprint("QUIESCE_INSTANCE=w", i), "NEEDS="+w.dependency(), "PROGRAM="+harness.Build(t, "", program)).
 			Start(t, `while true; do (set -a; . "$1"; exec "$PROGRAM") || true; done`, filepath.Join(w.dir, "release"))
+		t.Cleanup(func() { _ = syscall.Kill(-supervisor.PID(), syscall.SIGKILL) }) // the instance would outlive its loop
 
 		// A rollout stops the instances in the order of their registration.
 		harness.Until(t, "the instance to be ready", func() bool { return w.service().Live[api.StateReady] > i })
