@@ -12,7 +12,7 @@ import (
 
 // CountAnswer counts the answer to a request that [App.Admit] or [App.AdmitCall] has admitted, so that a rollout can tell a release that
 // answers with errors. It is for adapters of frameworks. Call it with the admitted context, before the function that ends the request.
-// connection tells callers apart, as the remote address does. failed means a server error, such as a status from 500 up or a panic.
+// connection identifies the caller, as its remote address does. failed reports a server error, such as a status from 500 up or a panic.
 //
 // It leaves out a request whose caller has gone, that a drain has cut, or that has failed because a [Class] refused it.
 func (a *App) CountAnswer(ctx context.Context, connection string, failed bool) {
@@ -138,7 +138,7 @@ func withSecond(counts api.CountsBySecond, second api.RequestCount) api.CountsBy
 	return api.CountsBySecond{Requests: append(counts.Requests, uint32(second.Requests)), Errors: append(counts.Errors, uint32(second.Errors))}
 }
 
-// reporting is what a member knows about its reports of answers. Only the goroutine that sends keepalives uses it.
+// reporting holds the state of a member's reports of answers. Only the goroutine that sends keepalives uses it.
 type reporting struct {
 	reported int64 // the last second that a leader has received
 

@@ -89,7 +89,7 @@ func (d *drain) cancelRequests() {
 	d.servers.hasten(time.Now().Add(time.Until(end) / 2)) // the other half is for the handler
 }
 
-// endBackground tells the background work to end, and waits for it. It cuts off work that takes too long early enough for it to return.
+// endBackground cancels the background work, and waits for it. Shortly before the phase ends, it also cancels [App.Cutoff].
 func (d *drain) endBackground(ctx context.Context) (int, error) {
 	at := d.app.present.Load()
 	at.background.end(d.why)

@@ -3,7 +3,7 @@ package fsm
 import "slices"
 
 // The leader compares the errors of new and outdated instances outside the state, and fails a rollout with [CancelRollout]. This file
-// only tells it which instances to compare. No rule of a restart reads it.
+// only selects the instances to compare. No rule of a restart reads it.
 
 // formerMax limits the outdated instances with which a new one is compared, because that happens at each of its keepalives.
 const formerMax = 16
