@@ -78,6 +78,12 @@ func (s Spec) itemsLikeKeys(entry string) (items []string, isList bool) {
 		all = append(joined, entry[from:])
 	}
 
+	// Nobody lists *:json beside items that keep everything, so user:*,*:json is one pattern, for the keys with a comma.
+	isMissing := func(pattern string) bool { return !slices.Contains(all, pattern) }
+	if strings.Contains(entry, "*,*") && !slices.ContainsFunc(s.KeepingAll(), isMissing) {
+		return nil, false
+	}
+
 	items = slices.DeleteFunc(slices.Clone(all), func(item string) bool { return !looksLikeKey(item) })
 	return items, len(items) > 0 && len(items) == len(all)
 }

@@ -14,6 +14,8 @@ func TestKeeps_ProtectsTheItemsOfAStoredListAndKeysWithAComma(t *testing.T) {
 		{"u:{a}", "other:next,u:lock", map[string]bool{"u:lock": true, "u:1": false}},
 		{"u:{a}", "u:Lee,*", map[string]bool{"u:Lee,Ann": true, "u:Ann": false}},
 		{"u:{a}", "u:*,*", map[string]bool{"u:Lee,Ann": true, "u:Ann": false}},
+		{"u:{a}:json", "u:*,*:json", map[string]bool{"u:Lee,Ann:json": true, "u:Ann:json": false}},
+		{"u:{a}", "u:*,u:lock", map[string]bool{"u:lock": true, "u:Ann": true}},
 		{"u:{a}", "u:Ann *", map[string]bool{"u:Ann Lee": true, "u:Ann": false, "u:Bo": false}},
 		{"u:{a},{b}", "u:0,*.org", map[string]bool{"u:0,a.org": true, "u:1,a.org": false}},
 		{"u:{a},{b}", "u:0,1,u:0,2", map[string]bool{"u:0,1": true, "u:0,2": true, "u:0,3": false}},
