@@ -149,11 +149,11 @@ type reporting struct {
 
 // addReport adds the new counts to a keepalive, and returns how long that may wait for news.
 func (m *member) addReport(body *api.KeepaliveInstance, wait time.Duration) time.Duration {
-	if m.reporting.within == 0 {
+	answers := &m.app.gate.answers
+	if m.reporting.within == 0 || answers.totals().Requests == 0 { // a worker without requests has nothing to report
 		return wait
 	}
 
-	answers := &m.app.gate.answers
 	body.Answered = answers.report(m.reporting.reported, answers.second())
 	return min(wait, m.reporting.within)
 }

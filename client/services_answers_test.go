@@ -175,3 +175,16 @@ func TestHandler_RefusesALargeBodyWithoutWaitingForItsRest(t *testing.T) {
 		t.Errorf("the answer is %q with the error %v, want 413", line, err)
 	}
 }
+
+func TestAddReport_ShortensTheWaitOnlyOfAnInstanceWithRequests(t *testing.T) {
+	t.Parallel()
+	m := &member{app: &App{gate: &gate{}}, reporting: reporting{within: time.Second}}
+	if wait := m.addReport(&api.KeepaliveInstance{}, time.Minute); wait != time.Minute {
+		t.Errorf("a worker without requests waits %s, want its usual minute", wait)
+	}
+
+	m.app.gate.answers.add(1, "caller", api.RequestCount{Requests: 1})
+	if wait := m.addReport(&api.KeepaliveInstance{}, time.Minute); wait != time.Second {
+		t.Errorf("an instance with requests waits %s, want the leader's second", wait)
+	}
+}
