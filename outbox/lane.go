@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"math"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -23,7 +24,7 @@ const (
 // below the target's deadline.
 const (
 	laneRowsStart = 100
-	batchFast     = 250 * time.Millisecond
+	batchAim      = 750 * time.Millisecond // the round trips to distant servers alone may take most of it
 	batchSlow     = time.Second
 
 	batchKeysMax = 1_000 // per call of package rediscache
@@ -57,6 +58,9 @@ type lane struct {
 	rowsMax  int
 	inFlight int  // number of running batches
 	prompt   bool // see report.prompt
+
+	// While the size of a slow batch may have been its cause, these have its rows, and the batch size before it.
+	slowRows, formerRows int
 }
 
 // follows reports whether the lane exists, and has the rule of a record.
@@ -139,14 +143,25 @@ func (l *lane) admit() (source, target ticket, ok bool) {
 	return source, target, ok
 }
 
-// adapt changes the size of the next batch: half after a slow or suspicious batch, twice after a fast full one.
+// adapt changes the size of the next batch: half after a slow or suspicious batch, and up to twice after a fast full one.
 func (l *lane) adapt(rows int, took time.Duration, halve bool) {
-	switch {
-	case halve || took > batchSlow:
+	if halve || took > batchSlow {
+		l.slowRows, l.formerRows = rows, max(l.formerRows, l.rows)
 		l.rows = max(min(rows, l.rows)/2, 1)
-	case took < batchFast && rows >= l.rows:
-		l.rows = min(l.rows*2, l.rowsMax)
+		return
 	}
+	if took >= batchAim {
+		return
+	}
+
+	if rows >= l.rows {
+		l.rows = int(math.Ceil(float64(l.rows) * min(2, batchAim.Seconds()/took.Seconds())))
+	}
+	// If as many rows are fast now, a server has merely stalled. Growing back step by step would take seconds at a distance.
+	if rows >= l.slowRows {
+		l.rows, l.slowRows, l.formerRows = max(l.rows, l.formerRows), 0, 0
+	}
+	l.rows = min(l.rows, l.rowsMax)
 }
 
 // fitBytes makes the next batch smaller if rows like those of the last one would have too many bytes.

@@ -157,6 +157,73 @@ func TestRun_LateBatchIsHalvedWithoutSpendingAttempts(t *testing.T) {
 	})
 }
 
+// distantTarget takes a fixed time for each batch, and some more for each row. The largest batch is noted.
+type distantTarget struct {
+	fakeTarget
+	fixed, perRow, largest atomic.Int64
+}
+
+func newDistantTarget(fixed time.Duration) *distantTarget {
+	d := &distantTarget{}
+	d.fixed.Store(int64(fixed))
+	d.apply = func(writes []rediscache.Guarded) []rediscache.Outcome {
+		rows := int64(len(writes))
+		d.largest.Store(max(d.largest.Load(), rows))
+		time.Sleep(time.Duration(d.fixed.Load() + rows*d.perRow.Load()))
+		return all(writes, rediscache.OutcomeApplied)
+	}
+	return d
+}
+
+// timeToDeliver enqueues some rows, and waits until all are delivered.
+func (w *world) timeToDeliver(t *testing.T, n int) time.Duration {
+	t.Helper()
+	began := time.Now()
+	w.enqueue(t, rows(1, n+1)...)
+	for w.log.pending(mappingName) > 0 {
+		time.Sleep(time.Millisecond)
+	}
+	return time.Since(began)
+}
+
+func TestRun_OneSlowMomentDoesNotSlowLaterBatches(t *testing.T) {
+	t.Parallel()
+	for _, roundTrips := range []time.Duration{300 * time.Millisecond, 600 * time.Millisecond} {
+		for _, slowRows := range []int{1, 3} {
+			synctest.Test(t, func(t *testing.T) {
+				target := newDistantTarget(roundTrips)
+				w := bubble(t, noRows, target)
+				defer lead(t, w.task(t))()
+				w.timeToDeliver(t, 100)
+
+				target.fixed.Store(int64(roundTrips + 1400*time.Millisecond))
+				w.timeToDeliver(t, slowRows)
+				target.fixed.Store(int64(roundTrips))
+				if took := w.timeToDeliver(t, 600); took > 5*roundTrips+time.Millisecond {
+					t.Errorf("after a slow batch of %d rows, 600 take %s, with %s for each batch", slowRows, took, roundTrips)
+				}
+			})
+		}
+	}
+}
+
+func TestRun_BatchesOfSlowRowsStaySmall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target := newDistantTarget(0)
+		target.perRow.Store(int64(25 * time.Millisecond))
+		w := bubble(t, noRows, target)
+		defer lead(t, w.task(t))()
+		w.timeToDeliver(t, 1000)
+
+		target.largest.Store(0)
+		w.timeToDeliver(t, 1000)
+		if largest := target.largest.Load(); largest > 40 {
+			t.Errorf("a batch had %d rows, want at most the 40 that take a second", largest)
+		}
+	})
+}
+
 func TestRun_LogThatDoesNotAnswerIsNotPestered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
