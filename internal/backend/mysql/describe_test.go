@@ -56,7 +56,7 @@ func TestDescribe_MigrationInAnotherDatabaseIsNoObstacle(t *testing.T) {
 
 	spec := mysql.TriggerSpec{Mapping: "m", Table: "t", PrimaryKey: []string{"id"}}
 	f.apply(spec)
-	state, err := openOutbox(t, f.dsn).Triggers(t.Context(), spec)
+	state, err := triggerState(t.Context(), openOutbox(t, f.dsn), spec)
 	if err != nil || state.InPlace != 3 {
 		t.Errorf("got the state %+v and the error %v, want three triggers in place", state, err)
 	}

@@ -40,7 +40,7 @@ func (s *Source) cascades(ctx context.Context, table string) (all []Cascade, err
 }
 
 func (s *Source) ownCascades(ctx context.Context, table string) (own []Cascade, err error) {
-	err = s.each(ctx, `SELECT CONSTRAINT_NAME AS name, REFERENCED_TABLE_NAME AS parent, DELETE_RULE AS del, UPDATE_RULE AS upd, UNIQUE_CONSTRAINT_SCHEMA <> CONSTRAINT_SCHEMA AS elsewhere
+	err = s.describeTable(ctx, `SELECT CONSTRAINT_NAME AS name, REFERENCED_TABLE_NAME AS parent, DELETE_RULE AS del, UPDATE_RULE AS upd, UNIQUE_CONSTRAINT_SCHEMA <> CONSTRAINT_SCHEMA AS elsewhere
 		FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA = ? AND TABLE_NAME = ?`, []any{s.database, table}, func(cell map[string]string) {
 		if acts(cell["del"]) || acts(cell["upd"]) {
 			own = append(own, Cascade{Constraint: cell["name"], Table: table, Parent: cell["parent"], OnDelete: cell["del"], OnUpdate: cell["upd"], Elsewhere: cell["elsewhere"] == "1"})
@@ -51,8 +51,9 @@ func (s *Source) ownCascades(ctx context.Context, table string) (own []Cascade, 
 	}
 	slices.SortFunc(own, func(a, b Cascade) int { return cmp.Compare(a.Constraint, b.Constraint) })
 
-	err = s.each(ctx, `SELECT CONSTRAINT_NAME AS name, COLUMN_NAME AS part, REFERENCED_COLUMN_NAME AS referenced FROM information_schema.KEY_COLUMN_USAGE
-		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND REFERENCED_COLUMN_NAME IS NOT NULL ORDER BY ORDINAL_POSITION`, []any{s.database, table}, func(cell map[string]string) {
+	err = s.describeTable(ctx, `SELECT CONSTRAINT_NAME AS name, COLUMN_NAME AS part, REFERENCED_COLUMN_NAME AS referenced, ORDINAL_POSITION AS place
+		FROM information_schema.KEY_COLUMN_USAGE
+		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND REFERENCED_COLUMN_NAME IS NOT NULL ORDER BY place`, []any{s.database, table}, func(cell map[string]string) {
 		if at := slices.IndexFunc(own, func(k Cascade) bool { return k.Constraint == cell["name"] }); at >= 0 {
 			own[at].columns, own[at].referenced = append(own[at].columns, cell["part"]), append(own[at].referenced, cell["referenced"])
 		}

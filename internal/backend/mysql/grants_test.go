@@ -109,9 +109,9 @@ func useOutbox(ctx context.Context, f outboxFixture, outbox *mysql.OutboxSource)
 	if err != nil || len(batch.Rows) != 2 {
 		return errors.Join(err, errors.New("no rows"))
 	}
-	triggers, triggersErr := outbox.Triggers(ctx, mysql.TriggerSpec{Mapping: "none", Table: "people"})
+	triggers, triggersErr := triggerState(ctx, outbox, mysql.TriggerSpec{Mapping: "none", Table: "people"})
 	storage, storageErr := outbox.Storage(ctx)
-	cascading, cascadingErr := outbox.Triggers(ctx, petsSpec)
+	cascading, cascadingErr := triggerState(ctx, outbox, petsSpec)
 	if err := errors.Join(triggersErr, storageErr, cascadingErr); err != nil || triggers.Unseen || storage.Of("people") == "" || cascading.String()+cascading.Grant != "" {
 		return errors.Join(err, errors.New("it cannot see triggers, foreign keys or storage"))
 	}

@@ -216,11 +216,11 @@ func TestList_TriggersNameBothParentsOfARowThatMoves(t *testing.T) {
 		}
 	}
 	outbox := openOutbox(t, f.dsn)
-	if state, err := outbox.Triggers(t.Context(), spec); err != nil || state.String() != "" {
+	if state, err := triggerState(t.Context(), outbox, spec); err != nil || state.String() != "" {
 		t.Errorf("got %+v, %v; want triggers with nothing to report", state, err)
 	}
 	f.exec("RENAME TABLE items TO former", "CREATE TABLE items LIKE former")
-	if state, err := outbox.Triggers(t.Context(), spec); err != nil || !strings.Contains(state.String(), "when table items changes") {
+	if state, err := triggerState(t.Context(), outbox, spec); err != nil || !strings.Contains(state.String(), "when table items changes") {
 		t.Errorf("after a swap: %+v, %v", state, err)
 	}
 }

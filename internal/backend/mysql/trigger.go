@@ -199,7 +199,7 @@ func (spec TriggerSpec) otherName(table, suffix string) string {
 
 func (s *Source) planTriggers(ctx context.Context, spec TriggerSpec, cascades []Cascade) (TriggerPlan, error) {
 	writer := triggerWriter{spec: spec, columns: map[string]mapping.Column{}, key: spec.key()}
-	err := s.each(ctx, `SELECT COLUMN_TYPE AS type, COLUMN_NAME AS name FROM information_schema.COLUMNS
+	err := s.describeTable(ctx, `SELECT COLUMN_TYPE AS type, COLUMN_NAME AS name FROM information_schema.COLUMNS
 		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?`, []any{s.database, spec.Table}, func(cell map[string]string) {
 		writer.columns[cell["name"]] = mapping.NewColumn(cell["name"], cell["type"], false)
 	})

@@ -78,7 +78,7 @@ func TestCascade_RowsThatForeignKeysChangeAreReported(t *testing.T) {
 			if made, err := f.schema().ApplyTriggers(t.Context(), plan); err != nil || len(made) > 0 {
 				t.Errorf("applied again: %v, %v", made, err)
 			}
-			if state, err := openOutbox(t, f.dsn).Triggers(t.Context(), spec); err != nil || state.String()+state.Grant != "" {
+			if state, err := triggerState(t.Context(), openOutbox(t, f.dsn), spec); err != nil || state.String()+state.Grant != "" {
 				t.Errorf("the leader sees %+v, %v", state, err)
 			}
 			f.exec(strings.Split(c.statement, "; ")...)

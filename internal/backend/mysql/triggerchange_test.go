@@ -142,7 +142,7 @@ func TestTriggerState_ReportsExactlyTheTriggersThatMisreadAMigratedKey(t *testin
 		}
 		observe := func() (written []string, fault string) {
 			f.exec("DELETE FROM t", "DELETE FROM quiesce_outbox", "INSERT INTO t VALUES ("+m.value+")")
-			state, err := outbox.Triggers(t.Context(), spec)
+			state, err := triggerState(t.Context(), outbox, spec)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -18,17 +18,50 @@ type storedTrigger struct {
 
 // triggers returns the triggers of a mapping by name, as far as the account may see them.
 func (s *Source) triggers(ctx context.Context, mapping string) (map[string]storedTrigger, error) {
-	out, own := map[string]storedTrigger{}, triggerNames(mapping)
+	listed, err := s.listTriggers(ctx, cascadePrefix(mapping))
+	return triggersOf(mapping, listed), err
+}
 
+// listTriggers returns the triggers whose names have a prefix. The server goes through all triggers of the database for that.
+func (s *Source) listTriggers(ctx context.Context, prefix string) (listed []storedTrigger, err error) {
 	// TRIGGER_SCHEMA has the same value, but with it MariaDB opens the tables of all databases, and fails while DDL has locked one.
-	return out, s.each(ctx, `SELECT TRIGGER_NAME AS name, EVENT_MANIPULATION AS event, ACTION_TIMING AS timing, EVENT_OBJECT_TABLE AS place, ACTION_STATEMENT AS body,
-		DEFINER AS definer, CREATED AS created FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = ? AND LEFT(TRIGGER_NAME, ?) = ?`,
-		[]any{s.database, len(cascadePrefix(mapping)), cascadePrefix(mapping)}, func(cell map[string]string) {
-			name := cell["name"]
-			if slices.Contains(own[:], strings.TrimSuffix(name, standInSuffix)) || strings.Contains(cell["body"], "VALUES ("+quotedText(mapping)+", ") {
-				out[name] = storedTrigger{Trigger{Name: name, Event: cell["event"], Before: cell["timing"] == "BEFORE", Table: cell["place"], Body: cell["body"]}, cell["definer"], cell["created"]}
-			}
-		})
+	const question = `SELECT TRIGGER_NAME AS name, EVENT_MANIPULATION AS event, ACTION_TIMING AS timing, EVENT_OBJECT_TABLE AS place, ACTION_STATEMENT AS body,
+		DEFINER AS definer, CREATED AS created FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = ? AND LEFT(TRIGGER_NAME, ?) = ?`
+	err = s.each(ctx, question, []any{s.database, len(prefix), prefix}, func(cell map[string]string) {
+		t := Trigger{Name: cell["name"], Event: cell["event"], Before: cell["timing"] == "BEFORE", Table: cell["place"], Body: cell["body"]}
+		listed = append(listed, storedTrigger{t, cell["definer"], cell["created"]})
+	})
+	return listed, err
+}
+
+// triggersOf selects the triggers of a mapping. Their prefix alone does not tell, because the name of another mapping may begin alike.
+func triggersOf(mapping string, listed []storedTrigger) map[string]storedTrigger {
+	found := map[string]storedTrigger{}
+	prefix, own, writesRow := cascadePrefix(mapping), triggerNames(mapping), "VALUES ("+quotedText(mapping)+", "
+	for _, t := range listed {
+		if !strings.HasPrefix(t.Name, prefix) {
+			continue
+		}
+		if slices.Contains(own[:], strings.TrimSuffix(t.Name, standInSuffix)) || strings.Contains(t.Body, writesRow) {
+			found[t.Name] = t
+		}
+	}
+	return found
+}
+
+// TriggerList has Quiesce's triggers in a database, and the grants of the account that has listed them.
+type TriggerList struct {
+	account  account
+	triggers []storedTrigger
+}
+
+// ListTriggers reads what [OutboxSource.Triggers] needs for any mapping of the database.
+func (o *OutboxSource) ListTriggers(ctx context.Context) (list TriggerList, err error) {
+	if list.account, err = o.account(ctx); err != nil {
+		return list, err
+	}
+	list.triggers, err = o.source.listTriggers(ctx, triggerPrefix)
+	return list, err
 }
 
 // TriggerVersions returns a line of [TriggerState].Created for each of Quiesce's triggers in the database.
@@ -81,15 +114,12 @@ const triggersOfMapping = 3
 var seeTriggers = []privilege{{"TRIGGER", ""}, {"REFERENCES", ""}}
 
 // Triggers compares the triggers of a mapping with those that it needs.
-func (o *OutboxSource) Triggers(ctx context.Context, spec TriggerSpec) (state TriggerState, err error) {
-	s := o.source
-	a, err := o.account(ctx)
-	if err != nil {
-		return state, err
-	}
-	found, err := s.triggers(ctx, spec.Mapping)
-	if err != nil {
-		return state, err
+func (o *OutboxSource) Triggers(ctx context.Context, list TriggerList, spec TriggerSpec) (state TriggerState, err error) {
+	s, a, found := o.source, list.account, triggersOf(spec.Mapping, list.triggers)
+	if isCut := len(list.triggers) == inspectRowsMax; isCut {
+		if found, err = s.triggers(ctx, spec.Mapping); err != nil {
+			return state, err
+		}
 	}
 
 	for _, name := range triggerNames(spec.Mapping) {

@@ -1,6 +1,7 @@
 package mysql_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -45,7 +46,7 @@ func TestTriggerState_NamesWhatTheTriggersMiss(t *testing.T) {
 	state := func(change func(*mysql.TriggerSpec)) mysql.TriggerState {
 		spec := pricesSpec
 		change(&spec)
-		found, err := outbox.Triggers(t.Context(), spec)
+		found, err := triggerState(t.Context(), outbox, spec)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -182,4 +183,12 @@ func TestApplyTriggers_StandsBackForAnOpenTransaction(t *testing.T) {
 	if made, err := schema.ApplyTriggers(t.Context(), plan); err != nil || len(made) != 3 || !strings.Contains(said, "an open transaction is in the way on table t") {
 		t.Errorf("made %v, %v, and said %q", made, err, said)
 	}
+}
+
+func triggerState(ctx context.Context, outbox *mysql.OutboxSource, spec mysql.TriggerSpec) (mysql.TriggerState, error) {
+	list, err := outbox.ListTriggers(ctx)
+	if err != nil {
+		return mysql.TriggerState{}, err
+	}
+	return outbox.Triggers(ctx, list, spec)
 }

@@ -23,7 +23,7 @@ import (
 // countedOutbox counts the questions that reach the server.
 type countedOutbox struct {
 	*mysql.OutboxSource
-	counts, comparisons, readings, listings atomic.Int64
+	counts, comparisons, readings, listings, lists atomic.Int64
 }
 
 func (o *countedOutbox) BegunDDL(ctx context.Context) (mysql.DDLCount, time.Time, error) {

@@ -44,7 +44,8 @@ type checkedTable interface {
 // checkedTriggers has the methods of the outbox account that the checks use. [mysql.OutboxSource] implements it.
 type checkedTriggers interface {
 	fingerprinted
-	Triggers(ctx context.Context, spec mysql.TriggerSpec) (mysql.TriggerState, error)
+	ListTriggers(ctx context.Context) (mysql.TriggerList, error)
+	Triggers(ctx context.Context, list mysql.TriggerList, spec mysql.TriggerSpec) (mysql.TriggerState, error)
 	Storage(ctx context.Context) (mysql.Storage, error)
 	IsCurrent(ctx context.Context, reading mysql.Storage, tables []string) bool
 	BegunDDL(ctx context.Context) (begun mysql.DDLCount, since time.Time, err error)
@@ -76,6 +77,11 @@ type TableChecks struct {
 	looked  map[string]time.Time      // time of the last check, by mapping
 	seen    map[string]sighting       // by mapping, in this term
 	storage map[string]storageReading // by source
+
+	// The checks of one round share what concerns a whole source.
+	accountFaults coalesce.Latest[string]
+	triggerLists  coalesce.Latest[mysql.TriggerList]
+	storages      coalesce.Latest[mysql.Storage]
 
 	ddlLooks map[string]*ddlLooks // by source with an outbox account; mu guards their fields
 
@@ -141,13 +147,15 @@ func (c *TableChecks) urgent(m fsm.Mapping) bool {
 }
 
 func (c *TableChecks) round(ctx context.Context, due func(fsm.Mapping) bool) {
-	began, records := time.Now(), map[string]fsm.Mapping{}
+	listed, records := time.Now(), map[string]fsm.Mapping{}
 	c.log.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool { records[m.Name] = m; return true })
 	})
 	c.mu.Lock()
-	maps.DeleteFunc(c.seen, func(name string, seen sighting) bool { return records[name].Name == "" && seen.tried.Before(began) })
+	maps.DeleteFunc(c.seen, func(name string, seen sighting) bool { return records[name].Name == "" && seen.tried.Before(listed) })
 	c.mu.Unlock()
+
+	began := time.Now()
 	var sources sync.WaitGroup // one that does not answer must not hold up the others
 	for source := range c.sources {
 		var own []fsm.Mapping
@@ -156,27 +164,26 @@ func (c *TableChecks) round(ctx context.Context, due func(fsm.Mapping) bool) {
 				own = append(own, records[name])
 			}
 		}
-		sources.Go(func() { c.checkAll(ctx, source, own, began) })
+		sources.Go(func() { c.checkAll(ctx, own, began) })
 	}
 	sources.Wait()
 }
 
 // checkAll checks some mappings of one source.
-func (c *TableChecks) checkAll(ctx context.Context, source string, records []fsm.Mapping, began time.Time) {
-	// The usual check only describes tables, and concurrent descriptions share a statement. Any other check needs a connection to itself.
-	isFiltered := sync.OnceValue(func() bool { return c.Capture != nil && c.Capture.CaptureFilter(ctx, source) != "" })
-	var sharing, others []string
+func (c *TableChecks) checkAll(ctx context.Context, records []fsm.Mapping, began time.Time) {
+	// Concurrent descriptions of tables share a statement. The check of a sharded mapping needs a connection to itself.
+	var sharing, sharded []fsm.Mapping
 	for _, record := range records {
-		if c.declaredWay(record) == api.WayBinlog && !record.Sharded() && !isFiltered() {
-			sharing = append(sharing, record.Name)
+		if record.Sharded() {
+			sharded = append(sharded, record)
 		} else {
-			others = append(others, record.Name)
+			sharing = append(sharing, record)
 		}
 	}
 
-	check := func(name string) { c.check(ctx, name, began) }
+	check := func(record fsm.Mapping) { c.check(ctx, record, began) }
 	coalesce.ForEach(sharing, coalesce.BatchMax, check)
-	coalesce.ForEach(others, unsharedChecksMax, check)
+	coalesce.ForEach(sharded, unsharedChecksMax, check)
 }
 
 // Look compares a mapping with its table now, and reports whether its record has changed. Callers use it when a table

@@ -30,7 +30,11 @@ func (w *tableWorld) ColumnsOf(context.Context, mapping.Spec) ([]mapping.Column,
 	return w.columns, w.down
 }
 
-func (w *tableWorld) Triggers(context.Context, mysql.TriggerSpec) (mysql.TriggerState, error) {
+func (*tableWorld) ListTriggers(context.Context) (mysql.TriggerList, error) {
+	return mysql.TriggerList{}, nil
+}
+
+func (w *tableWorld) Triggers(context.Context, mysql.TriggerList, mysql.TriggerSpec) (mysql.TriggerState, error) {
 	return w.triggers, nil
 }
 

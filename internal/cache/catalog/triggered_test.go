@@ -45,13 +45,15 @@ func (f triggered) exec(statements ...string) {
 }
 
 // applyTriggers creates the triggers of the mapping m.
-func (f triggered) applyTriggers(spec mapping.Spec) {
+func (f triggered) applyTriggers(spec mapping.Spec) { f.applyTriggersOf("m", spec) }
+
+func (f triggered) applyTriggersOf(name string, spec mapping.Spec) {
 	f.Helper()
 	schema, err := mysql.OpenSchema(f.config)
 	f.check(err)
 	defer schema.Close()
 
-	plan, err := schema.PlanTriggers(f.Context(), mysql.TriggerSpecOf("m", spec))
+	plan, err := schema.PlanTriggers(f.Context(), mysql.TriggerSpecOf(name, spec))
 	f.check(err)
 	_, err = schema.ApplyTriggers(f.Context(), plan)
 	f.check(err)

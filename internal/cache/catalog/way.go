@@ -74,13 +74,19 @@ func (c *TableChecks) declaredWay(m fsm.Mapping) string {
 }
 
 // Check compares a mapping with its table and triggers now. If ctx ends first, the next round does.
-func (c *TableChecks) Check(ctx context.Context, name string) { c.check(ctx, name, time.Now()) }
-
-// check is Check with observations that were all begun after a moment.
-func (c *TableChecks) check(caller context.Context, name string, began time.Time) {
+func (c *TableChecks) Check(ctx context.Context, name string) {
 	record := c.record(name)
+	c.check(ctx, record, time.Now())
+}
+
+// check is Check with observations that were all begun after a moment, before which the caller has read the record.
+func (c *TableChecks) check(caller context.Context, listed fsm.Mapping, began time.Time) {
+	name, record := listed.Name, c.record(listed.Name)
 	if record.Name == "" {
 		return
+	}
+	if record.Index != listed.Index { // its triggers may have been replaced since the round has listed them
+		began = time.Now()
 	}
 
 	ctx, cancel := context.WithTimeout(caller, 2*tablesCheckedWithin)
@@ -181,13 +187,17 @@ func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, columns [
 	if record.Changed != "" {
 		return way, found, nil
 	}
-	if way.Fault, err = sameDatabase(ctx, record.Source, c.sources[record.Source], outbox); err != nil || way.Fault != "" {
+	if way.Fault, err = c.accountFault(ctx, record.Source, since); err != nil || way.Fault != "" {
 		return way, origin{table: wrong}, err
 	}
 
+	list, err := c.triggerLists.Since(ctx, record.Source, since, outbox.ListTriggers)
+	if err != nil {
+		return way, found, err
+	}
 	needed := mysql.TriggerSpecOf(record.Name, spec)
 	needed.Present = columns
-	triggers, err := outbox.Triggers(ctx, needed)
+	triggers, err := outbox.Triggers(ctx, list, needed)
 	if err != nil {
 		return way, found, err
 	}
@@ -246,14 +256,13 @@ func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, s
 	}
 
 	unseen := "with " + filter + ", the binary log may lack a TRUNCATE of the table"
-	outbox := c.outboxes[record.Source]
-	if outbox == nil {
+	if c.outboxes[record.Source] == nil {
 		way.Doubt = unseen + "; remove that setting, or give the source an outbox account, which can see that"
 		way.Next = mapping.OutboxCommand(record.Source)
 		return way, origin{}, nil
 	}
 
-	fault, err := sameDatabase(ctx, record.Source, c.sources[record.Source], outbox)
+	fault, err := c.accountFault(ctx, record.Source, since)
 	if err != nil || fault != "" {
 		way.Doubt = unseen + ", and " + fault
 		return way, origin{}, err
@@ -264,6 +273,13 @@ func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, s
 		way.Doubt, way.Next = unseen+", and the outbox account cannot see one either; as an administrator of MySQL, run", storage.Grant
 	}
 	return way, originOf(storage, spec), err
+}
+
+// accountFault returns a result of sameDatabase from after a moment.
+func (c *TableChecks) accountFault(ctx context.Context, source string, since time.Time) (string, error) {
+	return c.accountFaults.Since(ctx, source, since, func(ctx context.Context) (string, error) {
+		return sameDatabase(ctx, source, c.sources[source], c.outboxes[source])
+	})
 }
 
 // sameDatabase returns a fault if the outbox account does not use the database whose rows are cached.
@@ -288,18 +304,18 @@ type storageReading struct {
 	outboxIDs []string
 }
 
-// storageOf returns a reading that was begun after a moment. The mappings of one round share it.
-func (c *TableChecks) storageOf(ctx context.Context, source string, since time.Time) (_ mysql.Storage, err error) {
-	c.mu.Lock()
-	last := c.storage[source]
-	c.mu.Unlock()
-	if last.began.After(since) {
-		return last.Storage, nil
-	}
-	last.began = time.Now()
+// storageOf returns a reading that was begun after a moment.
+func (c *TableChecks) storageOf(ctx context.Context, source string, since time.Time) (mysql.Storage, error) {
+	return c.storages.Since(ctx, source, since, func(ctx context.Context) (mysql.Storage, error) { return c.readStorage(ctx, source) })
+}
+
+// readStorage makes a reading, and notes whether the outbox table has kept its rows since the one before.
+func (c *TableChecks) readStorage(ctx context.Context, source string) (_ mysql.Storage, err error) {
+	last := storageReading{began: time.Now()}
 	if last.Storage, err = c.outboxes[source].Storage(ctx); err != nil {
 		return last.Storage, err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if former := c.storage[source]; last.began.After(former.began) {

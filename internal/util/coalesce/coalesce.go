@@ -4,7 +4,8 @@
 // would not be true with a cache or with singleflight. A caller that is alone sends its request at once. Those that arrive meanwhile
 // form the next batch, and the first of them sends it.
 //
-// [Once] is for the steps of a single request instead, which need no fresher response than an earlier step has got.
+// [Once] is for the steps of a single request instead, which need no fresher response than an earlier step has got. [Latest] is for
+// the checks of one round.
 package coalesce
 
 import (
@@ -113,10 +114,13 @@ func (b *Batcher[Q, R]) send(ctx context.Context, kind string, own *batch[Q, R],
 	b.mu.Unlock()
 
 	own.responses, own.err = send(ctx, own.questions)
+	own.isAbandoned = hasEnded(ctx)
+}
 
-	// A socket can report the deadline a moment before the context does.
+// hasEnded reports whether a sender has given up. A socket can report the deadline a moment before the context does.
+func hasEnded(ctx context.Context) bool {
 	deadline, hasDeadline := ctx.Deadline()
-	own.isAbandoned = ctx.Err() != nil || (hasDeadline && !time.Now().Before(deadline))
+	return ctx.Err() != nil || (hasDeadline && !time.Now().Before(deadline))
 }
 
 func (b *Batcher[Q, R]) finish(kind string, own *batch[Q, R]) {
