@@ -24,6 +24,8 @@ const (
 	partAdoptedGrowth = "adopted-growth"
 	partRedisCluster  = "redis-cluster"
 	partTables        = "tables"
+	partTriggers      = "triggers"
+	partStall         = "stall"
 
 	roundsMax = 20
 	rowsMax   = 10_000_000
@@ -33,7 +35,10 @@ const (
 	distanceMsMax = 200
 )
 
-var parts = []string{partSteady, partBulk, partFill, partGrowth, partAdopted, partAdoptedGrowth, partRedisCluster, partTables}
+var (
+	partsWithOrders = []string{partSteady, partBulk, partFill, partGrowth, partAdopted, partAdoptedGrowth, partRedisCluster} // share one large table
+	parts           = append(partsWithOrders, partTables, partTriggers, partStall)
+)
 
 var roundGoals = []figure.Goal{
 	{Figure: "redis_cpu_ratio_bare", Limit: 2, AtMost: true},
@@ -97,7 +102,7 @@ func parse(args []string, out io.Writer) (options, error) {
 	flags.IntVar(&o.rate, "rate", 500, "writes a second of the steady load")
 	flags.DurationVar(&o.window, "window", 10*time.Second, "length of the steady load")
 	flags.StringVar(&o.folders, "folders", "/dev/shm", "where the nodes keep their data; MySQL keeps its own in TMPDIR")
-	flags.StringVar(&o.against, "against", "", "the path of another build of the node, which also gets a turn on the Redis Cluster")
+	flags.StringVar(&o.against, "against", "", "the path of another build of the node, which also gets turns in the parts redis-cluster, triggers and stall")
 	flags.Func("tables", "the numbers of small tables in the part tables (default 3,30,300)", numbersFlag(&o.tableCounts, 1, fsm.MappingsMax))
 	flags.Func("distances", "the milliseconds that this part adds to each round trip (default 0,30)", numbersFlag(&o.distancesMs, 0, distanceMsMax))
 	if err := o.Parse(flags, args); err != nil {
@@ -122,5 +127,5 @@ func parse(args []string, out io.Writer) (options, error) {
 
 func measure(ctx context.Context, o options, stdout, stderr io.Writer) error {
 	b := &bench{options: o, Report: command.NewReport(&o.Options, stderr)}
-	return b.Measure(ctx, "follow", slices.Concat(roundGoals, adoptedGoals, adoptedGrowthGoals), stdout, b.all)
+	return b.Measure(ctx, "follow", slices.Concat(roundGoals, adoptedGoals, adoptedGrowthGoals, upkeepGoals), stdout, b.all)
 }

@@ -54,7 +54,13 @@ func (b *bench) all(t harness.T) {
 	if b.Has(partTables) {
 		b.measureTables(t)
 	}
-	if slices.Equal(b.Only, []string{partTables}) {
+	if b.Has(partTriggers) {
+		b.withEachBuild(t, partTriggers, measureTriggers)
+	}
+	if b.Has(partStall) {
+		b.withEachBuild(t, partStall, measureStall)
+	}
+	if !slices.ContainsFunc(partsWithOrders, b.Has) {
 		return
 	}
 
