@@ -28,7 +28,7 @@ func (s *Server) cluster(ctx context.Context, in *Consistent) (*answer[api.Clust
 	}
 	out.Body.Warnings = slices.Concat(out.Body.Warnings, s.serverWarnings(ctx, out.Body.Nodes))
 	out.Body.Notices = slices.Concat(out.Body.Notices, s.fenceNotices(ctx))
-	blockers := explain.Blockers(s.cfg.Transactions.Transactions(ctx).Transactions)
+	blockers := explain.Blockers(s.cfg.Transactions.Transactions(ctx))
 	for _, source := range slices.Sorted(maps.Keys(blockers)) {
 		if exchangeOf(ctx).who().rights.Cover(access.Read, source) {
 			out.Body.Blockers = append(out.Body.Blockers, blockers[source]...)

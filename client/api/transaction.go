@@ -8,7 +8,7 @@ type Transactions struct {
 	Sources      []TransactionSource `json:"sources" doc:"State of the observation of each source"`
 }
 
-// Transaction is a transaction that has been open for longer than the threshold of its source.
+// Transaction is a transaction that has been open for longer than the threshold of its source, or that a [LockWait] names.
 type Transaction struct {
 	ID           string    `json:"id" doc:"source.thread.transaction, for kill"`
 	Source       string    `json:"source"`
@@ -27,7 +27,7 @@ type Transaction struct {
 	InstanceName string    `json:"instance_name,omitempty"`
 	Killed       bool      `json:"killed,omitempty" doc:"The leader has killed its connection and waits for the rollback"`
 	Verdict      string    `json:"verdict" doc:"Decision of the kill policy, with the reason"`
-	Waiters      int       `json:"waiters,omitempty" doc:"Sessions that probably wait for its locks"`
+	Waiters      int       `json:"waiters,omitempty" doc:"Sessions that the server reports as waiting for its row locks"`
 }
 
 // TransactionSource describes the observation of one source.
@@ -40,6 +40,18 @@ type TransactionSource struct {
 	Detail      string   `json:"detail,omitempty"`
 	Killed      uint64   `json:"killed" doc:"Connections that this leader has killed"`
 	SeenAgeMs   uint64   `json:"seen_age_ms,omitempty" doc:"Time since the last reading"`
+
+	Waits []LockWait `json:"waits,omitempty" doc:"At most one for row locks, and one for all other locks"`
+}
+
+// LockWait describes the sessions of a source that have waited for a lock for at least ten seconds.
+type LockWait struct {
+	Sessions   int      `json:"sessions"`
+	LongestMs  uint64   `json:"longest_ms"`
+	State      string   `json:"state,omitempty" doc:"Of the longest waiter, as in the process list. Absent for row locks"`
+	Holders    []string `json:"holders,omitempty" doc:"Ids of the transactions that the server names as holders"`
+	Candidates []string `json:"candidates,omitempty" doc:"If it names none: ids of the oldest transactions that could hold the lock"`
+	Advice     string   `json:"advice,omitempty" doc:"If it names none: how to find the holder"`
 }
 
 // KillTransaction is the request to end a transaction.

@@ -79,7 +79,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Sessions wait for a long transaction in {{ $labels.source }}: {{ $value }}."
+          summary: "Sessions wait for a lock in {{ $labels.source }}: {{ $value }}."
           runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiescetransactionblocksothers
       - alert: QuiesceCacheIsBehind
         expr: |

@@ -243,6 +243,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, source: main}
             exp_annotations:
-              summary: "Sessions wait for a long transaction in main: 7."
+              summary: "Sessions wait for a lock in main: 7."
               runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiescetransactionblocksothers
       - {eval_time: 16m, alertname: QuiesceTransactionBlocksOthers}

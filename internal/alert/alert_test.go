@@ -33,7 +33,7 @@ const patience = 30 * time.Second
 type memory struct {
 	*solo.Log
 	caches atomic.Pointer[[]api.Cache]
-	long   atomic.Pointer[[]api.Transaction]
+	long   atomic.Pointer[api.Transactions]
 	outage atomic.Pointer[api.RequestCount]
 }
 
@@ -41,7 +41,7 @@ func (m *memory) outageOf(string, uint64) *api.RequestCount { return m.outage.Lo
 
 func (m *memory) transactions(context.Context) (all api.Transactions) {
 	if long := m.long.Load(); long != nil {
-		all.Transactions = *long
+		all = *long
 	}
 	return all
 }

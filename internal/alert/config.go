@@ -21,7 +21,7 @@ const (
 
 	CrashLoop Kind = "crash_loop"           // the instances of a service die again and again
 	Outage    Kind = "service_outage"       // a service has failed most of its requests for a minute
-	Blocker   Kind = "blocking_transaction" // sessions wait for a long transaction of a source
+	Blocker   Kind = "blocking_transaction" // sessions of a source have waited long for a lock
 )
 
 // Kinds lists all kinds.

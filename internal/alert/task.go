@@ -77,7 +77,7 @@ func (t *Task) Run(ctx context.Context) error {
 			earlier.keep(s, now)
 		})
 		wrong = wrong.observe(t.caches.Status(""), now)
-		for source, blockers := range explain.Blockers(t.watch(ctx).Transactions) {
+		for source, blockers := range explain.Blockers(t.watch(ctx)) {
 			now[subject{Blocker, source}] = Notice{Kind: Blocker, State: Firing, Source: source, why: blockers[0]}
 		}
 		for s, n := range now {

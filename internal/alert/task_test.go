@@ -38,14 +38,16 @@ func TestTask_TellsOfATransactionOnlyWhileOthersWaitForIt(t *testing.T) {
 	t.Parallel()
 	m, r := newMemory(t), newReceiver(t, "")
 	backup := api.Transaction{ID: "shop.6.1", Source: "shop", Thread: 6}
-	m.long.Store(&[]api.Transaction{backup, {ID: "main.7.2", Source: "main", Thread: 7, Waiters: 2, Statement: "UPDATE salaries"}})
+	holder := api.Transaction{ID: "main.7.2", Source: "main", Thread: 7, Waiters: 2, Statement: "UPDATE salaries"}
+	m.long.Store(&api.Transactions{Transactions: []api.Transaction{backup, holder},
+		Sources: []api.TransactionSource{{Source: "main", Waits: []api.LockWait{{Sessions: 2, Holders: []string{holder.ID}}}}}})
 	start(t, m, Hook{URL: r.URL})
 
 	n := r.await(t, 1)
 	if n.Kind != Blocker || n.Source != "main" || !strings.Contains(n.Text, "transaction kill main.7.2") || strings.Contains(n.Text, "salaries") {
 		t.Errorf("got %+v, want a notice for main with the command, and without the statement", n)
 	}
-	m.long.Store(&[]api.Transaction{backup})
+	m.long.Store(&api.Transactions{Transactions: []api.Transaction{backup}})
 	if n := r.await(t, 2); n.State != Resolved || n.Source != "main" {
 		t.Errorf("got %+v, want the end of the notice for main", n)
 	}

@@ -1,45 +1,73 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
 
-// Blockers explains, by source, the long transactions for which others wait. It shows neither statements nor accounts.
-func Blockers(transactions []api.Transaction) map[string][]api.Why {
-	const namedMax = 3
-	candidates := map[string]int{}
-	for _, t := range transactions {
-		candidates[t.Source] += min(t.Waiters, 1)
+// Blockers explains, by source, which sessions wait for locks. It shows neither statements nor accounts.
+func Blockers(all api.Transactions) map[string][]api.Why {
+	bySource := map[string][]api.Why{}
+	for _, source := range all.Sources {
+		for _, wait := range source.Waits {
+			bySource[source.Source] = append(bySource[source.Source], lockWait(source.Source, wait, all.Transactions))
+		}
+	}
+	return bySource
+}
+
+func lockWait(source string, wait api.LockWait, listed []api.Transaction) api.Why {
+	lock := "a row lock"
+	if wait.State != "" {
+		lock = fmt.Sprintf("a lock, in the state %q", wait.State)
+	}
+	why := api.Why{Text: fmt.Sprintf("In source %s, %s %s waited for %s, for up to %s.",
+		source, counted(wait.Sessions, "session"), verb(wait.Sessions, "has", "have"), lock, roughly(wait.LongestMs))}
+
+	var suspects []api.Transaction
+	for _, t := range listed {
+		if slices.Contains(wait.Holders, t.ID) || slices.Contains(wait.Candidates, t.ID) {
+			suspects = append(suspects, t)
+		}
 	}
 
-	all := map[string][]api.Why{}
-	for _, t := range transactions {
-		if t.Waiters == 0 || len(all[t.Source]) == namedMax {
-			continue
+	if len(wait.Holders) > 0 {
+		why.Next = "quiesce transaction kill " + argument(wait.Holders[0]) + " --reason 'it blocks others'"
+		for _, t := range suspects {
+			why.Text += fmt.Sprintf(" The transaction of %s blocks %s.", describeTransaction(t), counted(t.Waiters, "session"))
+			if t.ID == wait.Holders[0] {
+				why.Next = cmp.Or(whyNoKill(t), why.Next)
+			}
 		}
-
-		owner := fmt.Sprint("connection ", t.Thread)
-		if t.InstanceName != "" {
-			owner += " (instance " + t.InstanceName + ")"
-		}
-		why := api.Why{
-			Text: fmt.Sprintf("A transaction in source %s probably blocks %s: that of %s, which has been open for %s.",
-				t.Source, counted(t.Waiters, "session"), owner, roughly(t.AgeMs)),
-			Next: "quiesce transaction kill " + argument(t.ID) + " --reason 'it blocks others'",
-		}
-		switch n := candidates[t.Source]; {
-		case t.Killed:
-			why.Next = "Wait until MySQL has rolled it back."
-		case n > 1:
-			why.Text += fmt.Sprintf(" It is one of %d that may hold the lock.", n)
-			why.Next = "Find the holder in MySQL, for example in sys.innodb_lock_waits. If it is this one: " + why.Next
-		}
-		if t.Thread == 0 && !t.Killed {
-			why.Next = "Commit it or roll it back if XA RECOVER lists it. Otherwise wait until MySQL has rolled it back."
-		}
-		all[t.Source] = append(all[t.Source], why)
+		return why
 	}
-	return all
+
+	why.Text += " MySQL does not say who holds it."
+	for _, t := range suspects {
+		why.Text += fmt.Sprintf(" It may be the transaction of %s.", describeTransaction(t))
+	}
+	why.Next = wait.Advice
+	return why
+}
+
+func describeTransaction(t api.Transaction) string {
+	facts := "open for " + roughly(t.AgeMs)
+	if t.InstanceName != "" {
+		facts = "instance " + t.InstanceName + ", " + facts
+	}
+	return fmt.Sprintf("connection %d (%s)", t.Thread, facts)
+}
+
+// whyNoKill returns advice for a transaction that no command can end, or "".
+func whyNoKill(t api.Transaction) string {
+	switch {
+	case t.Killed:
+		return "Wait until MySQL has rolled it back."
+	case t.Thread == 0:
+		return "Commit it or roll it back if XA RECOVER lists it. Otherwise wait until MySQL has rolled it back."
+	}
+	return ""
 }

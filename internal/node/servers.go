@@ -155,14 +155,6 @@ func (p *servers) Source(ctx context.Context, name string) (api.Server, bool) {
 	return server, true
 }
 
-// blockers names the sessions that keep a table locked, or returns "".
-func (p *servers) blockers(source string, table mapping.TableName) string {
-	if s := p.sources[source]; s != nil {
-		return s.Blockers(table)
-	}
-	return ""
-}
-
 // ways returns, for each source, the ways for which it has an account. The preferred one is first.
 func (p *servers) ways() map[string][]string {
 	out := map[string][]string{}

@@ -52,10 +52,25 @@ func (v transactionsView) Transactions(context.Context) api.Transactions {
 	for _, s := range status.Sources {
 		out.Sources = append(out.Sources, api.TransactionSource{
 			Source: s.Source, ThresholdMs: uint64(s.Threshold.Milliseconds()), Policy: string(s.Policy), Reachable: s.Reachable, Missing: s.Missing,
-			Detail: s.Detail, Killed: s.Killed, SeenAgeMs: uint64(s.SeenAge.Milliseconds()),
+			Detail: s.Detail, Killed: s.Killed, SeenAgeMs: uint64(s.SeenAge.Milliseconds()), Waits: lockWaits(s.Waits),
 		})
 	}
 	return out
+}
+
+func lockWaits(waits []reaper.Wait) (shown []api.LockWait) {
+	for _, w := range waits {
+		wait := api.LockWait{Sessions: w.Sessions, LongestMs: uint64(w.Longest.Milliseconds()), State: w.State, Advice: w.Advice}
+		for _, s := range w.Suspects {
+			if s.Waiters > 0 {
+				wait.Holders = append(wait.Holders, s.ID)
+			} else {
+				wait.Candidates = append(wait.Candidates, s.ID)
+			}
+		}
+		shown = append(shown, wait)
+	}
+	return shown
 }
 
 // KillTransaction implements httpapi.Transactions.
@@ -74,7 +89,7 @@ func (v transactionsView) KillTransaction(ctx context.Context, id, reason string
 
 var (
 	descLong    = prometheus.NewDesc("quiesce_transactions_long", "Transactions open for longer than the threshold, as the leader sees them.", []string{"source"}, nil)
-	descWaiters = prometheus.NewDesc("quiesce_transactions_waiters", "Sessions that wait for the long transaction with the most waiters.", []string{"source"}, nil)
+	descWaiters = prometheus.NewDesc("quiesce_transactions_waiters", "Sessions that have waited for a lock for at least ten seconds.", []string{"source"}, nil)
 	descOldest  = prometheus.NewDesc("quiesce_transactions_oldest_seconds", "Age of the oldest open transaction, as the leader sees it.", []string{"source"}, nil)
 	descKilled  = prometheus.NewDesc("quiesce_transactions_killed_total", "Connections that this node has ended.", []string{"source"}, nil)
 	descMissing = prometheus.NewDesc("quiesce_transactions_missing_privileges", "Privileges that the account of the watch lacks.", []string{"source"}, nil)
@@ -96,19 +111,18 @@ func (c transactionsCollector) Collect(out chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, value float64, source string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, source)
 	}
-	status := c.task.Status()
-	waiters := map[string]int{}
-	for _, t := range status.Transactions {
-		waiters[t.Source] = max(waiters[t.Source], t.Waiters)
-	}
+	for _, s := range c.task.Status().Sources {
+		waiters := 0
+		for _, wait := range s.Waits {
+			waiters += wait.Sessions
+		}
 
-	for _, s := range status.Sources {
 		watched := 0.0
 		if s.Watched {
 			watched = 1
 		}
 		gauge(descLong, float64(s.Long), s.Source)
-		gauge(descWaiters, float64(waiters[s.Source]), s.Source)
+		gauge(descWaiters, float64(waiters), s.Source)
 		gauge(descOldest, s.Oldest.Seconds(), s.Source)
 		gauge(descMissing, float64(len(s.Missing)), s.Source)
 		gauge(descWatched, watched, s.Source)

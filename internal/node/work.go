@@ -250,7 +250,6 @@ func (w *wiring) openHealth() {
 		HeldBack:   reconciliationsView{w.reconciler}.heldBack,
 		Templates:  w.scout,
 		Incident:   w.incidents.Of,
-		Blockers:   w.servers.blockers,
 		FenceFault: w.readers.relays.FenceFault,
 		PrefixNote: w.queryCaches.Note,
 		Logger:     w.logger,

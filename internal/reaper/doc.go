@@ -7,7 +7,7 @@
 // in the replicated state (fsm). This package does the work outside of it, and logs the result.
 //
 //   - For each source a reader reads INNODB_TRX, shows and logs long transactions, and kills those that the policy
-//     names, after a second reading.
+//     names, after a second reading. It also reports sessions that wait long for a lock, which kills nothing.
 //   - Each lost or forced instance is reaped: the steps are keys, prepared (if it had announced transactions),
 //     transactions, done.
 //   - Each running cleanup scans its target and removes matching keys, one batch at a time.

@@ -33,8 +33,6 @@ type tracked struct {
 	claimed   bool
 	atLoss    mysql.Transaction // as it was in the first reading after its instance was lost; zero if that did not have it
 	activity  activity
-	waiters   int
-	waitersAt time.Time // when they were counted
 
 	verdict verdict
 	ended   time.Time // when its connection was killed; zero if it was not
@@ -58,14 +56,19 @@ func (w *watcher) take(ctx context.Context, reading mysql.Reading, instances []f
 	if err := w.lookUp(ctx); err != nil {
 		return err
 	}
-	waiters := waitersOf(reading, w.watch.Threshold)
-	for k, t := range w.tracked {
-		t.noteWaiters(waiters[k])
+	for _, t := range w.tracked {
 		t.verdict = w.judge(t, reading, now)
 	}
 	w.tellLong()
 	err := w.endDoomed(ctx, reading)
-	w.publish(reading)
+	if err == nil {
+		err = w.lookAtWaits(ctx, reading)
+	}
+	var untracked []Transaction
+	if err == nil {
+		untracked, err = w.untrackedSuspects(ctx, claims)
+	}
+	w.publish(reading, untracked)
 	return err
 }
 

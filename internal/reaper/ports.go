@@ -14,6 +14,10 @@ import (
 type Reader interface {
 	Read(ctx context.Context, statementsFrom time.Duration) (mysql.Reading, error)
 	Processes(ctx context.Context, threads []uint64) (map[uint64]mysql.Process, error)
+	TableWaits(ctx context.Context) ([]mysql.TableWait, error)
+	LockTimeouts(ctx context.Context) (uint64, error)
+	RowLockWaits(ctx context.Context) (map[string][]string, error)
+	HowToFindHolder(ofRow bool) string
 	Kill(ctx context.Context, reading mysql.Reading, seen []mysql.Seen) ([]mysql.KillOutcome, error)
 	MayKill(ctx context.Context) (may, known bool, err error)
 	HowToGrant(privilege string) string

@@ -18,7 +18,7 @@ type Transaction struct {
 	Instance, InstanceName string
 	Killed                 bool
 	Verdict                string
-	Waiters                int // sessions that probably wait for its locks
+	Waiters                int // sessions that the server reports as waiting for its locks
 }
 
 // SourceStatus describes the observation of one source.
@@ -34,6 +34,7 @@ type SourceStatus struct {
 	SeenAge   time.Duration // time since the last reading; 0 if there was none
 	Long      int           // transactions above the threshold
 	Oldest    time.Duration // age of the oldest open transaction
+	Waits     []Wait
 }
 
 // Status is what this leader knows. It is empty on other nodes.
@@ -80,7 +81,7 @@ func (w *watcher) snapshot() (SourceStatus, []Transaction) {
 }
 
 // publish stores the results of the last reading and the verdicts for Status.
-func (w *watcher) publish(reading mysql.Reading) {
+func (w *watcher) publish(reading mysql.Reading, untracked []Transaction) {
 	var shown []Transaction
 	long := 0
 	for _, t := range w.oldest() {
@@ -89,16 +90,24 @@ func (w *watcher) publish(reading mysql.Reading) {
 		}
 		if len(shown) < shownMax {
 			shown = append(shown, Transaction{ID: TransactionID(w.name, t.Thread, t.Trx, t.StartedAt), Source: w.name, Transaction: t.Transaction, Process: t.Process,
-				Instance: t.claim.instance, InstanceName: t.claim.name, Killed: !t.ended.IsZero(), Verdict: t.verdict.why, Waiters: t.waiters})
+				Instance: t.claim.instance, InstanceName: t.claim.name, Killed: !t.ended.IsZero(), Verdict: t.verdict.why})
 		}
 	}
+
+	shown = append(shown, untracked...)
+	for _, s := range w.waits.row.Suspects {
+		if at := slices.IndexFunc(shown, func(t Transaction) bool { return t.ID == s.ID }); at >= 0 {
+			shown[at].Waiters = s.Waiters
+		}
+	}
+
 	var oldest time.Duration
 	if len(reading.Transactions) > 0 {
 		oldest = reading.Transactions[0].Age
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.shown, w.seenAt = shown, time.Now()
+	w.shown, w.seenAt, w.status.Waits = shown, time.Now(), w.waits.reports()
 	w.status.Reachable, w.status.Watched, w.status.Detail, w.status.Long, w.status.Oldest = true, true, "", long, oldest
 	if !reading.Whole {
 		w.status.Detail = "more transactions are open than one reading shows: only the oldest are watched"

@@ -28,6 +28,7 @@ type watcher struct {
 	failures   int
 	said       string // why the source cannot be read, as last logged
 	tracked    map[key]*tracked
+	waits      waitWatch
 	lost       map[string]bool // instances that were lost at the last reading
 	partial    bool            // the last reading, or what is tracked of it, is incomplete
 	life       mysql.Life
@@ -115,7 +116,7 @@ func (w *watcher) fail(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.status.Reachable, w.status.Watched, w.status.Detail, w.status.Long, w.status.Oldest = errors.Is(err, mysql.ErrLacksProcess), false, why, 0, 0
-	w.shown = nil // it is unknown which of them are still open
+	w.shown, w.status.Waits = nil, nil // it is unknown which of them are still open
 	for j := range w.jobs {
 		j.waits(why, w.task.config.UnreachableMax)
 	}

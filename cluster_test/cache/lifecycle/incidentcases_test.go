@@ -176,7 +176,7 @@ func alterWaitsForATransaction(s *scene) string {
 		return len(s.texts("SELECT id FROM information_schema.PROCESSLIST WHERE state LIKE '%metadata lock' AND info LIKE '/* a m%'", 0)) > 0
 	})
 	s.redis.Do("FLUSHALL")
-	s.awaitText("why", s.printing("why"), "held by the open transaction of session "+session)
+	s.awaitText("why", s.printing("why"), "may be the transaction of connection "+session+" (")
 
 	s.exec("KILL " + session)
 	if err := <-altered; err != nil {
@@ -225,11 +225,15 @@ func transactionsBlockOthers(s *scene) string {
 	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 
 	written := wait("UPDATE @ SET price = 12 WHERE id = 1")
-	why := s.expectEverywhere(notices, `quiesce_transactions_waiters{source="main"} 1`, "blocks 1 session", "connection "+holder+",")
-	if strings.Contains(why, "connection "+backup+",") {
+	if !s.isMariaDB() {
+		const grant = "GRANT SELECT ON performance_schema"
+		s.exec(regexp.MustCompile(grant + ".*").FindString(s.awaitText("why", s.printing("why"), grant)))
+	}
+	why := s.expectEverywhere(notices, `quiesce_transactions_waiters{source="main"} 1`, "blocks 1 session", "connection "+holder+" (")
+	if strings.Contains(why, "connection "+backup+" (") {
 		s.t.Errorf("why blames a transaction that has locked no row:\n%s", why)
 	}
-	s.run(s.t, "QUIESCE_TOKEN="+s.newToken("monitor 'read:*'")+" quiesce why --check").Want(s.t, exitDifferent, "connection "+holder+",")
+	s.run(s.t, "QUIESCE_TOKEN="+s.newToken("monitor 'read:*'")+" quiesce why --check").Want(s.t, exitDifferent, "connection "+holder+" (")
 	if out := s.run(s.t, "QUIESCE_TOKEN="+s.newToken("team read:@")+" quiesce why").Output; strings.Contains(out, "transaction kill") {
 		s.t.Errorf("a token for one cache sees the transactions of its source:\n%s", out)
 	}
@@ -243,7 +247,7 @@ func transactionsBlockOthers(s *scene) string {
 	if err := <-written; err != nil {
 		s.t.Fatal(err)
 	}
-	s.awaitText("the webhook", notices, "Resolved: A transaction")
+	s.awaitText("the webhook", notices, "Resolved: In source main")
 	if plan := s.quiesce("cache add plain --dry-run", 0); strings.Contains(plan, "CONNECTION") {
 		s.t.Errorf("a plan warns of the privilege that transaction kill advises:\n%s", plan)
 	}
@@ -252,18 +256,17 @@ func transactionsBlockOthers(s *scene) string {
 	locker := admin(s.t, s.pair)
 	services.Exec(s.t, locker, s.named("LOCK TABLES @ WRITE"))
 	written = wait("UPDATE @ SET price = 13 WHERE id = 1")
-	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); {
-		if why := s.try("why").Output; strings.Contains(why, "connection "+backup+",") {
-			s.t.Fatalf("why blames a backup for LOCK TABLES:\n%s", why)
-		}
+	if why := s.awaitText("why", s.printing("why"), "does not say who holds it"); strings.Contains(why, "transaction kill") {
+		s.t.Fatalf("why advises killing a backup for LOCK TABLES:\n%s", why)
 	}
 	services.Exec(s.t, locker, "UNLOCK TABLES")
 	if err := <-written; err != nil {
 		s.t.Fatal(err)
 	}
 
+	s.awaitText("why", s.printing("why --check"), "Nothing needs attention")
 	altered := wait("ALTER TABLE plain ADD note TEXT")
-	s.expectEverywhere(notices, `quiesce_transactions_waiters{source="main"} `, "connection "+backup+",")
+	s.expectEverywhere(notices, `quiesce_transactions_waiters{source="main"} `, "connection "+backup+" (")
 	s.exec("KILL " + backup)
 	if err := <-altered; err != nil {
 		s.t.Fatal(err)

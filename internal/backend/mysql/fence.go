@@ -12,6 +12,8 @@ import (
 const (
 	fenceIDBytesMax = 64
 	fencesAtOnce    = 1_000
+
+	probeStatement = "INSERT IGNORE INTO quiesce_fence (id, probe)"
 )
 
 // FenceVerdict is the result of a probe.
@@ -35,7 +37,7 @@ func (o *OutboxSource) Probe(ctx context.Context, id string) (FenceVerdict, erro
 	}
 	bounded, cancel := context.WithTimeout(ctx, o.source.queryTimeout)
 	defer cancel()
-	done, err := o.source.pool.ExecContext(bounded, "INSERT IGNORE INTO quiesce_fence (id, probe) VALUES (?, 1)", id)
+	done, err := o.source.pool.ExecContext(bounded, probeStatement+" VALUES (?, 1)", id)
 	switch serverError(err) {
 	case errorLockWait, errorDeadlock:
 		return FenceOpen, nil

@@ -154,7 +154,7 @@ const (
 // HowToGrant returns advice that ends with the statement that gives the reader's account one of those privileges. The reader
 // must have connected before.
 func (r *TransactionReader) HowToGrant(privilege string) string {
-	if privilege == PrivilegeKill && !strings.Contains(r.version, "MariaDB") {
+	if privilege == PrivilegeKill && !r.isMariaDB() {
 		privilege = "CONNECTION_ADMIN"
 	}
 	return "as an administrator of MySQL, run: GRANT " + privilege + " ON *.* TO " + accountName(r.user)

@@ -41,9 +41,6 @@ type lockedTables struct {
 	locked  sync.Map                  // has the qualified names of the tables whose last read met a lock
 	slow    sync.Map                  // has the time at which a read of a table has last exceeded the limit of impatientSelect
 	waiter  atomic.Pointer[time.Time] // when the read began that goes on although its table may be locked; nil if there is none
-
-	blockers        sync.Map // by the names of locked tables
-	blockersAskedAt atomic.Pointer[time.Time]
 }
 
 // unlessLocked calls read, or returns [ErrLocked] if a table of the mapping is found to be locked.
@@ -74,13 +71,10 @@ func (s *Source) tryUnlessLocked(ctx context.Context, m *mapping.Mapping, try, r
 	}
 
 	switch isLocked := errors.Is(err, ErrLocked); {
-	case isLocked && wasLocked: // most locks have ended before a second read
-		s.noteBlockers(ctx, name)
 	case isLocked:
 		s.locks.locked.Store(name, true)
 	case wasLocked:
 		s.locks.locked.Delete(name)
-		s.locks.blockers.Delete(name)
 	}
 	return err
 }

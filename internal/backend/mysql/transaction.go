@@ -6,7 +6,6 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -53,6 +52,7 @@ type Transaction struct {
 	Waited       time.Duration // for its present row lock; 0 if it waits for none
 	RowsModified uint64        // during a rollback: rows that are left
 	RowsLocked   uint64
+	IsProbe      bool   // it is a node's probe of a fence, which waits on purpose
 	Statement    string // from Scrub; only if the transaction is old enough, see [TransactionReader.Read]
 }
 
@@ -92,10 +92,6 @@ type Reading struct {
 	Uptime       time.Duration // of the server, in whole seconds
 	Transactions []Transaction // oldest first, at most TransactionsMax
 	Whole        bool          // false if there are more
-
-	// TableWaits has, by connection, how long a statement has waited for a table. It is nil unless a transaction is old enough, see
-	// [TransactionReader.Read].
-	TableWaits map[uint64]time.Duration
 }
 
 // TransactionReader reads the open transactions of one server, and can kill them. It has one connection, and belongs to
@@ -277,42 +273,7 @@ func (r *TransactionReader) read(ctx context.Context, statementsFrom time.Durati
 	if err := r.connect(ctx); err != nil {
 		return Reading{}, err
 	}
-
-	reading, err := r.rows(ctx, statementsFrom)
-	if err == nil && len(reading.Transactions) > 0 && reading.Transactions[0].Age >= statementsFrom {
-		reading.TableWaits, err = r.tableWaits(ctx)
-	}
-	return reading, err
-}
-
-// needsWholeTable matches the beginning of a statement that may have to wait for every transaction that has used a table.
-var needsWholeTable = regexp.MustCompile(`(?i)\b(alter|analyze|create|drop|flush|lock|optimize|rename|repair|truncate)\s`)
-
-// tableWaits finds the waits that INNODB_TRX does not show. A transaction holds up reads and writes of a table only through a statement
-// that needs all of it. Without such a statement, they wait for something else, such as LOCK TABLES, and the result is empty.
-func (r *TransactionReader) tableWaits(ctx context.Context) (map[uint64]time.Duration, error) {
-	rows, err := r.conn.QueryContext(ctx, "SELECT ID, TIME, LEFT(INFO, 500) FROM information_schema.PROCESSLIST "+
-		"WHERE STATE LIKE 'Waiting for % metadata lock' OR STATE = 'Waiting for table flush'")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	waits, mayAwaitTransaction := map[uint64]time.Duration{}, false
-	for rows.Next() {
-		var thread uint64
-		var elapsed sql.NullInt64
-		var statement sql.NullString
-		if err := rows.Scan(&thread, &elapsed, &statement); err != nil {
-			return nil, err
-		}
-		waits[thread] = seconds(elapsed.Int64)
-		mayAwaitTransaction = mayAwaitTransaction || needsWholeTable.MatchString(statement.String)
-	}
-	if !mayAwaitTransaction {
-		clear(waits)
-	}
-	return waits, rows.Err()
+	return r.rows(ctx, statementsFrom)
 }
 
 // prove returns a reading that is certainly newer than the call of begins: it contains a transaction that prove has begun for
@@ -348,7 +309,8 @@ const never = 1_000_000 * time.Hour
 
 // selectTransactions follows the number of the reading. It leaves out each [Snapshot], which holds no lock and ends by itself.
 const selectTransactions = "UNIX_TIMESTAMP(), trx_id, trx_mysql_thread_id, UNIX_TIMESTAMP(trx_started), trx_state, trx_rows_modified, trx_rows_locked," +
-	" UNIX_TIMESTAMP(trx_wait_started), IF(trx_started <= NOW() - INTERVAL ? SECOND OR trx_mysql_thread_id = CONNECTION_ID(), trx_query, NULL) FROM information_schema.INNODB_TRX" +
+	" UNIX_TIMESTAMP(trx_wait_started), LOCATE('" + probeStatement + "', trx_query) <=> 1," +
+	" IF(trx_started <= NOW() - INTERVAL ? SECOND OR trx_mysql_thread_id = CONNECTION_ID(), trx_query, NULL) FROM information_schema.INNODB_TRX" +
 	" WHERE NOT (trx_is_read_only AND IS_USED_LOCK(CONCAT('" + snapshotLock + "', trx_mysql_thread_id)) <=> trx_mysql_thread_id)" +
 	" ORDER BY trx_started LIMIT ?"
 
@@ -388,7 +350,7 @@ func scanTransaction(rows *sql.Rows) (t Transaction, unscrubbed string, err erro
 	var proof, now int64
 	var waitsSince sql.NullInt64
 	var statement sql.NullString
-	err = rows.Scan(&proof, &now, &t.Trx, &t.Thread, &t.StartedAt, &t.State, &t.RowsModified, &t.RowsLocked, &waitsSince, &statement)
+	err = rows.Scan(&proof, &now, &t.Trx, &t.Thread, &t.StartedAt, &t.State, &t.RowsModified, &t.RowsLocked, &waitsSince, &t.IsProbe, &statement)
 	if t.State == StateLockWait && waitsSince.Int64 > 0 {
 		t.Waited = seconds(now - waitsSince.Int64)
 	}

@@ -131,7 +131,6 @@ func (w *world) parts() Parts {
 		Incident:       func(fsm.ServerKind, string, string) *api.Incident { return nil },
 		OutboxIncident: func(string) *api.Incident { return nil },
 		Delivered:      func(string) uint64 { return 0 },
-		Blockers:       func(string, mapping.TableName) string { return "" },
 		FenceFault:     func(string) (why, next string) { return "", "" },
 		Rows:           func(fsm.Mapping) Rows { return Rows{} },
 		HeldBack:       func(uint64) string { return "" },

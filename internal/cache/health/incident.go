@@ -39,17 +39,6 @@ func (t *Task) withIncident(f *Facts, found *finding) *finding {
 	return &blamed
 }
 
-// withBlockers adds to the status of a cache that is held up which sessions keep its table locked.
-func (t *Task) withBlockers(status api.Cache, f *Facts) api.Cache {
-	if status.Why == "" {
-		return status
-	}
-	if blockers := t.Blockers(f.Mapping.Source, f.Spec.TableName()); blockers != "" {
-		status.Why += "; " + blockers
-	}
-	return status
-}
-
 // targetFailing returns a finding while Redis fails, even if no change waits, because the next one would not arrive.
 func (f *Facts) targetFailing() *finding {
 	if f.TargetIncident == nil {

@@ -63,8 +63,6 @@ type Parts struct {
 	OutboxIncident func(source string) *api.Incident
 	// Delivered returns how many rows of a mapping were delivered so far.
 	Delivered func(mapping string) uint64
-	// Blockers names the sessions that keep the table of a cache locked, or returns "".
-	Blockers func(source string, table mapping.TableName) string
 
 	// FenceFault is implemented by relay.Task.
 	FenceFault func(source string) (why, next string)
@@ -191,7 +189,7 @@ func (t *Task) Status(name string) []api.Cache {
 				f := t.Repairs.facts(v, m)
 				f.progress = progress
 				t.observeIncidents(f)
-				all = append(all, t.withBlockers(t.withRows(Decide(f).Status, f), f))
+				all = append(all, t.withRows(Decide(f).Status, f))
 			}
 			return name == ""
 		})

@@ -1,0 +1,81 @@
+package mysql
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// TableWait is a session that waits for a lock outside InnoDB: a metadata lock, a table lock, or that of a backup.
+type TableWait struct {
+	Thread uint64
+	State  string        // as in the process list
+	Time   time.Duration // the age of its statement, which may have worked before it began to wait
+}
+
+// TableWaits returns the waits that INNODB_TRX does not show. It leaves out GET_LOCK, in which a standby waits on purpose.
+func (r *TransactionReader) TableWaits(ctx context.Context) (waits []TableWait, err error) {
+	const question = "SELECT ID AS id, STATE AS state, TIME AS seconds FROM information_schema.PROCESSLIST " +
+		"WHERE STATE LIKE 'Waiting for % lock' OR STATE = 'Waiting for table flush'"
+	err = r.ask(ctx, question, func(cell map[string]string) {
+		thread, _ := strconv.ParseUint(cell["id"], 10, 64) // the server's own numbers
+		elapsed, _ := strconv.ParseInt(cell["seconds"], 10, 64)
+		waits = append(waits, TableWait{Thread: thread, State: cell["state"], Time: seconds(elapsed)})
+	})
+	return waits, err
+}
+
+// LockTimeouts returns how many waits for a row lock have timed out since the server's start.
+func (r *TransactionReader) LockTimeouts(ctx context.Context) (count uint64, err error) {
+	err = r.ask(ctx, "SELECT `COUNT` AS n FROM information_schema.INNODB_METRICS WHERE NAME = 'lock_timeouts'", func(cell map[string]string) {
+		count, _ = strconv.ParseUint(cell["n"], 10, 64)
+	})
+	return count, err
+}
+
+// RowLockWaits returns the transactions for which each waiting one waits, all by their Trx. It is empty if the server does not tell
+// this account.
+func (r *TransactionReader) RowLockWaits(ctx context.Context) (map[string][]string, error) {
+	question := "SELECT REQUESTING_ENGINE_TRANSACTION_ID AS waiter, BLOCKING_ENGINE_TRANSACTION_ID AS holder FROM performance_schema.data_lock_waits"
+	if r.isMariaDB() {
+		question = "SELECT requesting_trx_id AS waiter, blocking_trx_id AS holder FROM information_schema.INNODB_LOCK_WAITS"
+		defer r.turns.ended() // it shares its cache with INNODB_TRX
+	}
+
+	blockers := map[string][]string{}
+	return blockers, r.ask(ctx, question+" LIMIT "+strconv.Itoa(inspectRowsMax), func(cell map[string]string) {
+		blockers[cell["waiter"]] = append(blockers[cell["waiter"]], cell["holder"])
+	})
+}
+
+// HowToFindHolder returns advice for a wait whose holder the server has not named. It ends with a statement.
+func (r *TransactionReader) HowToFindHolder(ofRow bool) string {
+	const asAdministrator = "as an administrator of MySQL, run: "
+	switch {
+	case ofRow && r.isMariaDB():
+		return "to see the holder, " + asAdministrator + "SELECT * FROM sys.innodb_lock_waits"
+	case ofRow:
+		return "to let Quiesce name the holder, " + asAdministrator + "GRANT SELECT ON performance_schema.data_lock_waits TO " + accountName(r.user)
+	case r.isMariaDB():
+		return "to see the holder, " + asAdministrator + "INSTALL SONAME 'metadata_lock_info'; SELECT * FROM information_schema.METADATA_LOCK_INFO"
+	}
+	return "to see the holder, " + asAdministrator + "SELECT PROCESSLIST_ID, OBJECT_TYPE, OBJECT_NAME, LOCK_TYPE, LOCK_STATUS " +
+		"FROM performance_schema.metadata_locks JOIN performance_schema.threads ON THREAD_ID = OWNER_THREAD_ID"
+}
+
+func (r *TransactionReader) isMariaDB() bool { return strings.Contains(r.version, "MariaDB") }
+
+// ask runs a query on the connection of the last reading. If the server refuses it, there are no rows.
+func (r *TransactionReader) ask(ctx context.Context, question string, take func(cell map[string]string)) error {
+	if r.conn == nil {
+		return errNoConnection
+	}
+
+	err := r.source.eachVia(ctx, r.conn, question, nil, take)
+	if err == nil || ErrorNumber(err) != 0 {
+		return nil
+	}
+	r.Release()
+	return err
+}
