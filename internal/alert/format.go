@@ -51,17 +51,22 @@ var alertNames = map[Kind]string{DeadLetter: "QuiesceDeadLetter", Lag: "QuiesceL
 	Divergence: "QuiesceDivergence", AwaitingApproval: "QuiesceAwaitingApproval", Cache: "QuiesceCache",
 	CrashLoop: "QuiesceCrashLoop", Outage: "QuiesceServiceOutage", Blocker: "QuiesceBlockingTransaction"}
 
+// clockSkewMax is how far the leader's clock may be ahead of Alertmanager's.
+const clockSkewMax = 5 * time.Second
+
 func alertOf(n Notice, valid time.Duration) postableAlert {
 	a := postableAlert{
 		Labels: map[string]string{"alertname": alertNames[n.Kind], "severity": "warning", "cluster_id": n.Cluster, "mapping": n.Mapping,
 			"service": n.Service, "source": n.Source},
 		Annotations: map[string]string{"summary": n.Text},
 		StartsAt:    n.began.UTC(),
-		EndsAt:      n.At,
+		EndsAt:      n.At.Add(-clockSkewMax), // an end in the future of Alertmanager's clock would keep the alert firing
 	}
 	maps.DeleteFunc(a.Labels, func(_, value string) bool { return value == "" })
 	if n.State == Firing {
 		a.EndsAt = n.At.Add(valid)
+	} else if a.EndsAt.Before(a.StartsAt) { // which Alertmanager would refuse
+		a.EndsAt = a.StartsAt
 	}
 	return a
 }
