@@ -101,6 +101,7 @@ const (
 	kindEndRepeatBatches
 	kindBeginRemoval
 	kindEndRemoval
+	kindNoteCrashLoop
 )
 
 type kindInfo struct {
@@ -197,6 +198,7 @@ var kinds = [256]kindInfo{
 	kindDeleteSchedule:           {"DeleteSchedule", decodeAs[DeleteSchedule]},
 
 	kindAcceptInstances: {"AcceptInstances", decodeAs[AcceptInstances]},
+	kindNoteCrashLoop:   {"NoteCrashLoop", decodeAs[NoteCrashLoop]},
 
 	kindNewToken:       {"NewToken", decodeAs[NewToken]},
 	kindSetTokenRights: {"SetTokenRights", decodeAs[SetTokenRights]},

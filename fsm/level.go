@@ -92,6 +92,8 @@ func (c NewRollout) reduced() Command {
 
 func (c CancelRollout) level() int { return levelIf(c.ForErrors) }
 
+func (NoteCrashLoop) level() int { return Level }
+
 func (c ForceReleaseLock) level() int { return levelIf(c.EndDelay) }
 
 func (c ForceReleaseLock) reduced() Command {

@@ -215,6 +215,19 @@ func TestCrashLoop_NeedsInstancesThatDieOneAfterAnother(t *testing.T) {
 				must(t, s, FinishInstance{ID: v.ID, Incarnation: v.Incarnation, Left: true, Crash: "signal 9"})
 			}
 		}},
+		{"three young instances are lost together", false, func(s *State) {
+			young := []Instance{join(t, s, 10), join(t, s, 11), join(t, s, 12)}
+			tick(t, s, 10_000)
+			for _, v := range young {
+				session, _ := s.Session(v.Session)
+				must(t, s, ExpireSession{ID: session.ID, Generation: session.Generation})
+			}
+		}},
+		{"each exits during an outage of the cluster", false, thrice(func(s *State, i int) {
+			join(t, s, 10+i)
+			apply(t, s, s.Term()|1+2, Entry{Now: s.Now() + 1000, Ops: []Op{{Command: TermStart{Node: "n1"}}}})
+			lose(t, s, fmt.Sprint("i", 10+i))
+		})},
 		{"a machine with three instances is restarted", false, thrice(func(s *State, i int) { join(t, s, 100+i) })},
 		{"three deploys kill an instance during its drain", false, thrice(func(s *State, i int) {
 			must(t, s, DrainInstance{ID: fmt.Sprint("i", 100*i), Intent: IntentRestart, KillInMs: 5000})
@@ -232,8 +245,59 @@ func TestCrashLoop_NeedsInstancesThatDieOneAfterAnother(t *testing.T) {
 		if why, got := s.CrashLoop("svc", s.Now()); got != c.isLoop {
 			t.Errorf("%s: got the loop %+v, want one: %t", c.name, why, c.isLoop)
 		}
-		if why, got := s.CrashLoop("svc", s.Now()+2*60_000); got {
-			t.Errorf("%s: two minutes later, got %+v, want no loop", c.name, why)
+		if why, got := s.CrashLoop("svc", s.Now()+instanceKeepMs); got {
+			t.Errorf("%s: after the others have served for ten minutes, got %+v, want no loop", c.name, why)
+		}
+	}
+}
+
+func TestCrashLoop_EndsOnlyWhenAnInstanceHasLivedOrAPersonHasActed(t *testing.T) {
+	t.Parallel()
+	crash := func(s *State, i int, afterMs uint64) {
+		v := join(t, s, i)
+		tick(t, s, afterMs)
+		must(t, s, FinishInstance{ID: v.ID, Incarnation: v.Incarnation, Left: true, Crash: "exit code 2"})
+	}
+	pass := func(s *State, ms uint64) { // as the leader does
+		for _, command := range s.UnnotedCrashLoops(s.Now()) {
+			must(t, s, command)
+		}
+		tick(t, s, ms)
+	}
+
+	for _, c := range []struct {
+		name    string
+		isLoop  bool
+		happens func(*State)
+	}{
+		{"the supervisor gives up", true, func(*State) {}},
+		{"Kubernetes tries every five minutes", true, func(s *State) {
+			for i := range 4 {
+				crash(s, 20+i, 1000)
+				pass(s, 300_000)
+			}
+		}},
+		{"an instance has only just started", true, func(s *State) { join(t, s, 20); pass(s, 59_000) }},
+		{"an instance has lived", false, func(s *State) { join(t, s, 20); pass(s, 60_000) }},
+		{"a job has ended in order", false, func(s *State) { join(t, s, 20); finish(t, s, "i20") }},
+		{"the service is shut down", false, func(s *State) {
+			must(t, s, started(RolloutRules{Services: []string{"svc"}, Intent: RolloutShutdown, AllowZero: true}))
+		}},
+		{"the service is removed", false, func(s *State) { must(t, s, DeleteService{Name: "svc"}) }},
+	} {
+		s := fleet(t, PutService{}, 0)
+		for i := range 3 {
+			crash(s, 10+i, 1000)
+		}
+		pass(s, 6*instanceKeepMs)
+
+		c.happens(s)
+		if why, got := s.CrashLoop("svc", s.Now()); got != c.isLoop {
+			t.Errorf("%s: got the loop %+v, want one: %t", c.name, why, c.isLoop)
+		}
+		pass(s, 1)
+		if r, _ := s.Record("svc"); (r.CrashLoop != nil) != c.isLoop {
+			t.Errorf("%s: the state has the loop %+v, want one: %t", c.name, r.CrashLoop, c.isLoop)
 		}
 	}
 }

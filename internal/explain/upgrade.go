@@ -13,6 +13,7 @@ func AwaitingUpgrade() []string {
 		"When a migration is rolled back, a cache whose keys may be absent does not get back those that it has invalidated meanwhile.",
 		"A rollout does not fail for a release that answers with server errors.",
 		"A rollout goes on to later services when instances were missing before it, and waits without a limit when tolerated failures have used up the budget.",
+		"A crash loop is forgotten ten minutes after its deaths, even if no instance has lived since.",
 		"A forced release ends the minimum time of a lock, but not the delay after a restore or a lost holder.",
 	}
 }

@@ -53,9 +53,9 @@
 //
 // # Ownership
 //
-// Run has a goroutine for each source, one for reapings, one for notices, one for cleanups, and one for each running
-// cleanup. All are joined before it returns. A reader belongs to its source's goroutine, which also serves operators'
-// requests, and disconnects when the run ends.
+// Run has a goroutine for each source, one for reapings, one for notices, one for crash loops, one for cleanups, and
+// one for each running cleanup. All are joined before it returns. A reader belongs to its source's goroutine, which
+// also serves operators' requests, and disconnects when the run ends.
 //
 // # Time
 //

@@ -113,6 +113,7 @@ func (r *run) run(ctx context.Context) error {
 	}
 	group.Go(func() error { return newReaper(r).run(ctx) })
 	group.Go(func() error { return newNotices(r.task.Log, r.task.Logger).run(ctx) })
+	group.Go(func() error { return r.task.watchCrashLoops(ctx) })
 	group.Go(func() error { return newCleaner(r.task, group).run(ctx) })
 	return group.Wait()
 }
