@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 const (
@@ -62,6 +64,11 @@ func (r *Replica) ownWarnings() (all []string) {
 	}
 	if warning := r.diskWarning(); warning != "" {
 		all = append(all, warning)
+	}
+	if r.raft.State() == raft.Leader {
+		if why := r.whyBelowLevelMin(); why != "" {
+			all = append(all, "the cluster accepts no changes, and no cache is kept up to date, because "+why)
+		}
 	}
 	return all
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/quiescehq/quiesce/fsm"
 )
@@ -20,14 +21,9 @@ func (r *Replica) reachLevelMin(ctx context.Context, l *leadership) error {
 		return nil
 	}
 
-	// Nodes that have left do not count, because they are refused if they return too old.
-	for _, n := range r.olderNodes(fsm.LevelMin) {
-		if !n.left && n.id != r.cfg.NodeID {
-			return refuseOlder("node %s runs %s, which is too old for leader %s; restart it with version %s or %s or, if it is gone for good, "+
-				"remove it: quiesce node rm %[1]s", n.id, n.version, r.cfg.NodeID, r.cfg.Version, levelMinRelease)
-		}
+	if why := r.whyBelowLevelMin(); why != "" {
+		return refuseOlder("%s", why)
 	}
-
 	if r.levels().inUse < fsm.LevelMin {
 		if err := r.raiseToLevelMin(ctx, l); err != nil {
 			return errors.Join(ErrNotApplied, err)
@@ -35,6 +31,18 @@ func (r *Replica) reachLevelMin(ctx context.Context, l *leadership) error {
 	}
 	l.hasLevelMin.Store(true)
 	return nil
+}
+
+// whyBelowLevelMin names a member that keeps this node from working as the leader, or returns "".
+func (r *Replica) whyBelowLevelMin() string {
+	// Nodes that have left do not count, because they are refused if they return too old.
+	for _, n := range r.olderNodes(fsm.LevelMin) {
+		if !n.left && n.id != r.cfg.NodeID {
+			return fmt.Sprintf("node %s runs %s, which is too old for leader %s; restart it with version %s or %s or, if it is gone for good, "+
+				"remove it: quiesce node rm %[1]s", n.id, n.version, r.cfg.NodeID, r.cfg.Version, levelMinRelease)
+		}
+	}
+	return ""
 }
 
 // raiseToLevelMin goes no higher, so that the way back to the last release stays open.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -118,6 +119,10 @@ func TestUpgrade_LeaderWaitsForAMemberThatIsTooOld(t *testing.T) {
 			refused, isRefused := errors.AsType[*replica.RefusedError](err)
 			if !isRefused || refused.Code != replica.CodeOlderVersion || !contains(refused.Detail, "node "+old.id+" runs 0.9") {
 				t.Fatalf("got %v, want a refusal that names node %s", err, old.id)
+			}
+
+			if warnings := strings.Join(lead.Status(t.Context()).Warnings, "\n"); !contains(warnings, "quiesce node rm "+old.id) {
+				t.Errorf("the status has the warnings %q, want the cause and its remedy", warnings)
 			}
 
 			if err := mend(c, lead, old); err != nil {
