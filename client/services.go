@@ -53,6 +53,7 @@ type App struct {
 	connections connections
 	cutOff      connections // those whose work a drain has given up
 	barriers    barriers
+	stale       staleValues
 
 	mu       sync.Mutex
 	counters []counter

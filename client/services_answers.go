@@ -149,8 +149,13 @@ type reporting struct {
 
 // addReport adds the new counts to a keepalive, and returns how long that may wait for news.
 func (m *member) addReport(body *api.KeepaliveInstance, wait time.Duration) time.Duration {
+	if m.reporting.within == 0 {
+		return wait
+	}
+	body.Stale = m.app.stale.report(time.Now())
+
 	answers := &m.app.gate.answers
-	if m.reporting.within == 0 || answers.totals().Requests == 0 { // a worker without requests has nothing to report
+	if answers.totals().Requests == 0 { // a rollout needs no frequent reports from a worker without requests
 		return wait
 	}
 

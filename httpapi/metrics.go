@@ -107,6 +107,7 @@ var (
 	descCrashed  = prometheus.NewDesc("quiesce_instances_crashed_total", "Instances that ended although nobody had asked them to stop.", []string{"service"}, nil)
 	descLost     = prometheus.NewDesc("quiesce_instances_lost_total", "Instances whose lease expired before they had left.", []string{"service"}, nil)
 	descOutage   = prometheus.NewDesc("quiesce_service_outage", "1 while a service has answered most requests with a server error for a minute.", []string{"service"}, nil)
+	descStale    = prometheus.NewDesc("quiesce_service_stale_values", "Stale values that the sampling of a typed cache has found in ten minutes; absent below three.", []string{"service", "template"}, nil)
 	descLoop     = prometheus.NewDesc("quiesce_service_crash_loop", "1 while the instances of a service die again and again.", []string{"service"}, nil)
 	descPlaces   = prometheus.NewDesc("quiesce_service_instances", "Instances as the budget counts them.", []string{"service", "as"}, nil)
 	descMissing  = prometheus.NewDesc("quiesce_service_instances_missing", "Expected instances that are not available. With min_available and without replicas, only those below that number.", []string{"service"}, nil)
@@ -123,7 +124,7 @@ var countedTables = [...]string{"nodes", "sessions", "locks", "tickets", "stored
 type stateCollector struct{ s *Server }
 
 func (c stateCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range append([]*prometheus.Desc{descTerm, descIndex, descToken, descRows, descLag, descWindow, descLeader, descInFlight, descConns, descConnsMax, descSize, descBreaker, descEvents, descEventLag, descNeed, descOutcomes, descGrants, descOver, descForced, descCrashed, descLost, descLoop, descOutage, descPlaces, descMissing}, reconciliationDescs...) {
+	for _, d := range append([]*prometheus.Desc{descTerm, descIndex, descToken, descRows, descLag, descWindow, descLeader, descInFlight, descConns, descConnsMax, descSize, descBreaker, descEvents, descEventLag, descNeed, descOutcomes, descGrants, descOver, descForced, descCrashed, descLost, descLoop, descStale, descOutage, descPlaces, descMissing}, reconciliationDescs...) {
 		out <- d
 	}
 }
@@ -216,6 +217,9 @@ func (c stateCollector) collectServices(out chan<- prometheus.Metric) {
 				failing = 1
 			}
 			add(descOutage, prometheus.GaugeValue, failing, x.Name)
+			for _, found := range v.stale.troubling(x.Name, time.Now()) {
+				add(descStale, prometheus.GaugeValue, float64(found.Count), x.Name, found.Template)
+			}
 			add(descMissing, prometheus.GaugeValue, float64(missing(x, o)), x.Name)
 			for as, n := range map[string]int{"expected": o.Expected, "available": o.Available, "unavailable": o.Unavailable, "queued": o.Queued} {
 				add(descPlaces, prometheus.GaugeValue, float64(n), x.Name, as)

@@ -29,6 +29,7 @@ type view struct {
 	who caller // who will see the result; the zero value may see no key
 
 	errors *errorrate.Ledger
+	stale  *staleReports
 }
 
 // sessionName returns the name of a session for people: its own name, or SERVICE/NAME if it is the lease of an
@@ -53,7 +54,9 @@ func minus(a, b uint64) uint64 {
 
 func (s *Server) view(f func(v view)) {
 	now := s.rep.Now()
-	s.rep.View(func(st *fsm.State) { f(view{State: st, now: max(now, st.Now()), errors: s.cfg.Errors}) })
+	s.rep.View(func(st *fsm.State) {
+		f(view{State: st, now: max(now, st.Now()), errors: s.cfg.Errors, stale: &s.stale})
+	})
 }
 
 // fresh returns when a view shows everything that was acknowledged before the call. With api.Stale it returns at once.

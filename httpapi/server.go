@@ -102,6 +102,7 @@ type Server struct {
 	streams   atomic.Int64
 	parked    tickets
 	reports   reports
+	stale     staleReports
 	outdated  outdatedTokens
 	presence  presence
 	admission admission

@@ -111,6 +111,7 @@ func (s *Server) renewInstance(ctx context.Context, b *api.KeepaliveInstance) (*
 	}
 
 	s.reports.note(id, b.Incarnation, counters)
+	s.stale.note(v, b.Stale, time.Now())
 	s.logConnections(ctx, v, b.Connections)
 	remainingMs := leases[0].RemainingMs
 	return &keepalive{id: id, service: v.Service, incarnation: b.Incarnation, remainingMs: remainingMs, after: b.After,

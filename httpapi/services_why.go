@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
@@ -118,12 +119,7 @@ func (v view) why(about string) (api.Why, *refusal) {
 				loop.Children = append(loop.Children, why)
 				why = loop
 			}
-			if recent := v.errors.Outage(subject, v.now); recent != nil {
-				outage := explain.Outage(subject, *recent)
-				outage.Children = append(outage.Children, v.whyOf(why))
-				return outage, nil
-			}
-			return v.whyOf(why), nil
+			return v.withReports(subject, v.whyOf(why)), nil
 		}
 		return api.Why{}, absent(fsm.CodeServiceNotFound, subject, 0)
 	case "rollout":
@@ -133,6 +129,24 @@ func (v view) why(about string) (api.Why, *refusal) {
 		return api.Why{}, absent(fsm.CodeRolloutNotFound, subject, 0)
 	}
 	return api.Why{}, invalid("query.about", "must be "+whyForms)
+}
+
+// withReports puts the troubles that the instances of a service have reported before what the state says about it.
+func (v view) withReports(service string, why api.Why) api.Why {
+	var troubles []api.Why
+	if recent := v.errors.Outage(service, v.now); recent != nil {
+		troubles = append(troubles, explain.Outage(service, *recent))
+	}
+	for _, found := range v.stale.troubling(service, time.Now()) {
+		troubles = append(troubles, explain.StaleValues(service, found))
+	}
+	if len(troubles) == 0 {
+		return why
+	}
+
+	first := troubles[0]
+	first.Children = append(troubles[1:], why)
+	return first
 }
 
 // whyOf converts cluster times into remaining and passed times.

@@ -85,6 +85,7 @@ type KeepaliveInstance struct {
 	WaitMs      uint64              `json:"wait_ms,omitempty" maximum:"60000" doc:"Renew the lease at once, but respond only when there is news after that index, or after this time"`
 
 	Answered *RequestsBySecond `json:"answered,omitempty" doc:"Counts by which a rollout tells a release that answers with errors. Send them only if the last response had report_within_ms"`
+	Stale    []StaleValues     `json:"stale,omitempty" maxItems:"16" doc:"What the sampling of its caches has found. Send it only if the last response had report_within_ms"`
 }
 
 // SourceConnections lists an instance's connections to a source, by the ids that the server assigned (CONNECTION_ID()).

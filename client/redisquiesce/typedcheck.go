@@ -59,7 +59,8 @@ func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []by
 	_ = c.Invalidate(ctx, name) // an error is counted, and a later check tries again
 	if delivered {
 		t.differences.Add(1)
-		t.warnOnce("a cached value was stale, and is removed: make sure that the caches of your Quiesce file cover each table that the load reads, "+
+		c.app.CountStale(t.template)
+		t.warnOnce("a cached value was stale, and is removed: make sure that each row which the load reads invalidates its key or one of DependsOn, "+
 			"and that the load depends only on its key, and not on a user or tenant in its context", field, "field", field)
 	}
 }

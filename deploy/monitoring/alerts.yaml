@@ -74,6 +74,12 @@ groups:
         annotations:
           summary: "{{ $labels.service }} answers most requests with a server error."
           runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceservicefailsrequests
+      - alert: QuiesceServiceReadsStaleValues
+        expr: max by (cluster, service, template) (quiesce_service_stale_values) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} keeps finding stale values under {{ $labels.template }}."
+          runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceservicereadsstalevalues
       - alert: QuiesceTransactionBlocksOthers
         expr: max by (cluster, source) (quiesce_transactions_waiters) > 0
         for: 1m

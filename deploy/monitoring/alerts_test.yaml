@@ -231,6 +231,20 @@ tests:
               summary: "web answers most requests with a server error."
               runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceservicefailsrequests
       - {eval_time: 16m, alertname: QuiesceServiceFailsRequests}
+  - name: a typed cache is stale for some minutes
+    interval: 1m
+    input_series:
+      - {series: 'quiesce_service_stale_values{job="quiesce",cluster="a",instance="n1",service="web",template="user:{id}"}', values: '_x9 4x4 stale'}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: QuiesceServiceReadsStaleValues}
+      - eval_time: 12m
+        alertname: QuiesceServiceReadsStaleValues
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, service: web, template: "user:{id}"}
+            exp_annotations:
+              summary: "web keeps finding stale values under user:{id}."
+              runbook_url: https://github.com/quiescehq/quiesce/blob/main/docs/monitoring.md#quiesceservicereadsstalevalues
+      - {eval_time: 16m, alertname: QuiesceServiceReadsStaleValues}
   - name: a backup runs all the time, and for some minutes another transaction has waiters
     interval: 1m
     input_series:

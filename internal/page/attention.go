@@ -224,8 +224,9 @@ func (c *concerns) addServices() {
 			whole++
 		}
 		justCrashed := s.Drains.Crashes > 0 && s.Drains.LastCrashAgeMs < crashShownForMs
-		if s.CrashLoop || s.Outage != nil || justCrashed || (s.Unavailable > 0 && !rolling[s.Name]) {
-			c.add(s.Available == 0 || s.Outage != nil, "service", "name", s.Name)
+		hasReported := s.Outage != nil || len(s.Stale) > 0
+		if s.CrashLoop || hasReported || justCrashed || (s.Unavailable > 0 && !rolling[s.Name]) {
+			c.add(s.Available == 0 || hasReported, "service", "name", s.Name)
 		}
 	}
 	c.services = share(whole, len(found.Services), found.Cursor != "")

@@ -270,6 +270,21 @@ func TestTyped_FindsAForgottenTableAndIsNotFooledByChanges(t *testing.T) {
 	if n := b.metric("cache_differences"); n != 1 {
 		t.Errorf("%d differences:\n%s", n, b.log)
 	}
+
+	// One stale value is no trouble, but a cache that keeps finding them is.
+	shell.Must(t, "quiesce outbox resume --mapping articles")
+	if why := shell.Run(t, "quiesce why").Output; strings.Contains(why, "stale values") {
+		t.Errorf("after one stale value, why says:\n%s", why)
+	}
+	harness.Eventually(t, patient, "why to name the template", func() error {
+		get()
+		b.exec("UPDATE authors SET name = UUID()")
+		get()
+		if why := shell.Run(t, "quiesce why").Output; !strings.Contains(why, "The cache article:{slug} of ") {
+			return errors.New(why)
+		}
+		return nil
+	})
 }
 
 func TestTyped_CheckLeavesOutIgnoredColumns(t *testing.T) {
