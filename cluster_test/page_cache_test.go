@@ -182,7 +182,7 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 	v.sees(v.open("row?name=products&pk=88", ""), 200, "Delete the keys…", `action="confirm"`, "!Fix it")
 	v.open("do", "do=fix&on=products&pk=88")
 	v.sees(v.open("row?name=products&pk=88", ""), 200, "None in the last", "!has waited")
-	v.sees(v.open("confirm?do=delete-keys&on=products&pk=88", ""), 200, "such as a draft", `name="pk" value="88"`)
+	v.sees(v.open("confirm?do=delete-keys&on=products&pk=88", ""), 200, "such as a draft", `name="pk" value="88"`, "product:88</code>", "!problem")
 	v.sees(v.open("do", "do=delete-keys&on=products&pk=88"), 200, "The keys were queued for deletion.")
 	harness.Eventually(t, time.Minute, "the deletion", func() error {
 		if cache.Client.Exists(t.Context(), draft).Val() > 0 {

@@ -177,13 +177,14 @@ func wallMs() uint64 { return uint64(time.Now().UnixMilli()) }
 
 type auditListing struct {
 	Listing
-	Prefix string `query:"prefix" maxLength:"256" doc:"Only subjects that begin so"`
+	Prefix string `query:"prefix" maxLength:"256" doc:"Only subjects that begin so, and pauses of mappings whose names do"`
 }
 
 func listAudit(v view, q *auditListing, p *page) api.Audit {
 	out := api.Audit{Entries: []api.AuditEntry{}}
 	v.AuditEntries(p.before(), func(a fsm.AuditEntry) bool {
-		take, further := p.row(strconv.FormatUint(a.ID, 10), strings.HasPrefix(a.Subject, q.Prefix))
+		cache := strings.TrimPrefix(a.Subject, "mapping ") // as the subject of a pause has it
+		take, further := p.row(strconv.FormatUint(a.ID, 10), strings.HasPrefix(a.Subject, q.Prefix) || strings.HasPrefix(cache, q.Prefix))
 		if take {
 			out.Entries = append(out.Entries, sized(p, v.auditEntryShown(actOf(v, a))))
 		}

@@ -214,11 +214,19 @@ func (p *reconciliation) keyPage(ctx context.Context, at fsm.KeyCursor, perSecon
 }
 
 // Orphans returns a page of the keys that have no row now, by the rules of a reconciliation. The first page has the zero cursor, and the
-// last one returns a Cursor of 0. It only works while this node leads, and retries failures until ctx ends.
+// last one returns a Cursor of 0. During a question, it returns only the keys that an approval would cover. It only works while this
+// node leads, and retries failures until ctx ends.
 func (t *Task) Orphans(ctx context.Context, record fsm.Reconciliation, at fsm.KeyCursor) ([]compare.Orphan, fsm.KeyCursor, error) {
 	p, err := t.orphanReader(ctx, record)
 	if err != nil {
 		return nil, at, err
 	}
-	return p.orphanPage(ctx, at, 0)
+
+	found, next, err := p.orphanPage(ctx, at, 0)
+	if asksAboutOrphans(record) {
+		p.memory = t.memoryOf(record.ID)
+		listed := p.presentApproval().listed
+		found = slices.DeleteFunc(found, func(x compare.Orphan) bool { return !listed.has(x.Key) })
+	}
+	return found, next, err
 }

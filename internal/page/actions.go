@@ -23,7 +23,7 @@ type action struct {
 // form has the values of an action: on is its subject.
 type form struct {
 	on, reason string
-	number     uint64 // the token of a grant, or the ticket of a wait
+	number     uint64 // the token of a grant, the ticket of a wait, or the index of a question
 	pk         []string
 }
 
@@ -82,8 +82,7 @@ var actions = map[string]action{
 	"resume-reconciliation": {"Resume", "", false, "The reconciliation is no longer paused.", "reconciliation", wish("reconciliations", "resume")},
 	"cancel-reconciliation": {"Cancel the reconciliation", "Reconciliation %s ends for good. Another one begins at the first row.", false, "The reconciliation is cancelled.", "reconciliation", wish("reconciliations", "cancel")},
 	"approve":               {"Approve", "Reconciliation %s may repair as many keys again.", false, "Further repairs were approved.", "reconciliation", wish("reconciliations", "approve")},
-	"delete-orphans": {"Delete the keys", "Reconciliation %s deletes the keys without a row that it has asked about. This cannot be undone.",
-		false, "The deletion of the keys was approved.", "reconciliation", wish("reconciliations", "approve")},
+	"delete-orphans":        {"Delete the keys", "", false, "The deletion of the keys was approved.", "reconciliation", wish("reconciliations", "approve")},
 	"keep-orphans": {"Keep the keys", "The keys without a row stay, and reconciliation %s ends. If one of them caches a deleted row, it stays stale.",
 		false, "The keys stay.", "reconciliation",
 		func(f form) (string, string, any) {
@@ -135,7 +134,15 @@ func confirm(r *reader) data {
 		r.note("There is no such action.")
 		return nil
 	}
-	return data{"Action": a, "Warning": fmt.Sprintf(a.Warning, on), "Why": r.why(a.screen, on), "Back": a.screen + "?" + a.back(on, r.query["pk"]).Encode()}
+
+	out := data{"Action": a, "Warning": fmt.Sprintf(a.Warning, on), "Back": a.screen + "?" + a.back(on, r.query["pk"]).Encode()}
+	if a.screen == "row" {
+		r.still = true // looking up a row is audited
+		out["Check"] = ask[api.KeyCheck](r, "/v1/keys/check", api.CheckKey{Mapping: on, PK: primaryKey(r.query["pk"])})
+	} else {
+		out["Why"] = r.why(a.screen, on)
+	}
+	return out
 }
 
 // act does an action, and sends the viewer to its subject or to what it has created.
@@ -171,7 +178,14 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 	if creates != "" {
 		answer = &created
 	}
-	if err := (&reader{ctx: r.Context(), call: call}).send(method, path, body, answer); err != nil {
+	cluster := &reader{ctx: r.Context(), call: call}
+	if name == "delete-orphans" {
+		err = checkSameQuestion(cluster, f)
+	}
+	if err == nil {
+		err = cluster.send(method, path, body, answer)
+	}
+	if err != nil {
 		write(w, notDone(err, next+"?"+query.Encode()))
 		return
 	}

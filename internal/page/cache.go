@@ -33,6 +33,7 @@ func cache(r *reader) data {
 	}
 	out["File"] = fileOf(r, name)
 	out["Table"] = tableName(spec)
+	out["IsRemoving"] = status != nil && status.Reason == api.CacheRemoving
 	out["Migrated"] = status != nil && status.Reason == api.CacheTableChanged && spec.Mode != "invalidate"
 	if history := ask[api.CacheHistory](r, cachePath(name)+"/history", nil); history != nil {
 		out["Charts"] = chartsOf(*history)

@@ -87,7 +87,7 @@ func state(name string) badge {
 	return b
 }
 
-// button returns what the template of that name needs. number is a grant's token or a ticket.
+// button returns what the template of that name needs. number is that of a form.
 func button(name string, on any, number ...uint64) data {
 	return data{"Do": name, "On": on, "Number": number, "Action": actions[name]}
 }
@@ -132,7 +132,7 @@ func purpose(p api.Reconciliation) string {
 
 // pages returns the links to the first and to the next page of a list, where there are such.
 func pages(query url.Values, cursor string) data {
-	out, kept := data{}, []string{"name", query.Get("name"), "prefix", query.Get("prefix")}
+	out, kept := data{}, []string{"name", query.Get("name"), "id", query.Get("id"), "prefix", query.Get("prefix")}
 	if query.Get("cursor") != "" {
 		out["First"] = cmp.Or(link("", kept...), "?")
 	}

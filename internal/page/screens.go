@@ -51,6 +51,7 @@ var screens = map[string]screen{
 	"row":            {"caches", "A row of", "name", row},
 	"reconciliation": {"caches", "Reconciliation", "id", reconciliation},
 	"differences":    {"caches", "Differences of reconciliation", "id", differences},
+	"orphans":        {"caches", "Keys without a row in reconciliation", "id", orphans},
 	"activity":       {"activity", "Activity", "", activity},
 	"confirm":        {"", "Confirm", "", confirm},
 }
@@ -132,7 +133,22 @@ func service(r *reader) data {
 	if instances != nil {
 		slices.SortStableFunc(instances.Instances, func(a, b api.Instance) int { return strings.Compare(a.Name, b.Name) })
 	}
-	return data{"Service": found, "Why": r.why("service", name), "Instances": instances}
+	return data{"Service": found, "Why": r.why("service", name), "Instances": instances, "Rollout": unfinishedRollout(r, name)}
+}
+
+// unfinishedRollout returns the id of the rollout that works on a service, or 0.
+func unfinishedRollout(r *reader, service string) uint64 {
+	found := read[api.Rollouts](r, "/v1/rollouts", "service_prefix", service, "state", api.RolloutRunning, "state", api.RolloutPaused, "limit", examinedMax)
+	if found == nil {
+		return 0
+	}
+
+	for _, x := range found.Rollouts {
+		if slices.Contains(x.Services, service) {
+			return x.ID
+		}
+	}
+	return 0
 }
 
 func instance(r *reader) data {
@@ -198,12 +214,15 @@ func caches(r *reader) data {
 // row reads MySQL and is audited, so it follows changes only while a delivery is under way.
 func row(r *reader) data {
 	name, pk := r.query.Get("name"), primaryKey(r.query["pk"])
-	out := data{"Fields": keyFields(r, specOfScreen(r))}
+	spec := specOfScreen(r)
+	out := data{"Fields": keyFields(r, spec)}
 	check := ask[api.KeyCheck](r, "/v1/keys/check", api.CheckKey{Mapping: name, PK: pk})
 	r.still = check == nil || check.Pending == nil || check.Pending.Blocked != ""
 	if check != nil {
 		list, _ := json.Marshal(pk) // its parts are JSON
 		out["Check"], out["Differs"] = check, slices.ContainsFunc(check.Keys, api.CachedKey.Differs)
+		hasOtherType := slices.ContainsFunc(check.Keys, func(key api.CachedKey) bool { return key.Verdict == api.VerdictWrongType })
+		out["IsOccupied"] = hasOtherType && spec != nil && spec.OnWrongType != "replace"
 		out["Timeline"] = ask[api.KeyTimeline](r, link("/v1/keys/timeline", "mapping", name, "pk", string(list)), nil)
 	}
 	return out

@@ -82,6 +82,11 @@ func (w *world) failingRows(t harness.T) {
 	w.await(t, "Rows that could not be written", "Why it failed", "4711")
 	w.press(t, "Pause deliveries", enter)
 	w.await(t, "stop reaching Redis")
+	w.press(t, "Reason", strings.Repeat("移", 100)+enter)
+	if must(t, w.tab, chromedp.Evaluate[bool](`document.querySelector("[name=reason]").validity.valid`)) {
+		t.Error("the field takes a reason of 300 bytes, which the cluster would refuse")
+	}
+	w.open(t, "confirm?do=pause-cache&on=customers")
 	w.press(t, "Reason", "moving Redis"+enter)
 	w.await(t, "The pause was made by", "moving Redis")
 	w.shoot(t, "cache-failing")
@@ -89,8 +94,12 @@ func (w *world) failingRows(t harness.T) {
 	w.press(t, "Resume deliveries", enter)
 	w.await(t, "The pause of this cache has ended.", "All deliveries to cache are paused")
 	w.Must(t, "quiesce outbox resume --target cache")
+	w.open(t, "activity?prefix=customers")
+	w.await(t, "Paused deliveries", "Resumed deliveries")
+	w.open(t, "cache?name=customers")
 	w.press(t, "4711", enter)
 	w.await(t, "Its last change is a dead letter", "Grace Hopper", "a value of another type")
+	w.lacks(t, "Fix it")
 	w.shoot(t, "row-dead")
 }
 
@@ -203,6 +212,46 @@ func (w *world) approval(t harness.T) {
 	w.await(t, "may repair as many keys again")
 	w.press(t, "Approve", enter)
 	w.await(t, "is done")
+}
+
+func (w *world) deletion(t harness.T) {
+	w.exec(t, "CREATE TABLE carts (id INT PRIMARY KEY)")
+	w.Must(t, "quiesce cache add carts --owns-prefix --yes")
+	cache := redis.NewClient(&redis.Options{Addr: w.servers.RedisAddr})
+	defer cache.Close()
+	plant := func(id int) {
+		if err := cache.Set(t.Context(), fmt.Sprint("carts:", id), fmt.Sprintf(`{"id":%d}`, id), 0).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for id := range 301 {
+		plant(id)
+	}
+
+	w.open(t, "cache?name=carts")
+	w.press(t, "Repair all rows", enter)
+	w.await(t, "Every row of carts")
+	w.press(t, "Repair all rows", enter)
+	w.await(t, "Look at the keys, and decide")
+	plant(4711) // the question is not about this key
+	w.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/cluster/transfer"}, nil)
+	w.cluster.AwaitReady()
+
+	w.press(t, "Look at the keys, and decide", enter)
+	w.await(t, "carts:300", "Cancel the reconciliation")
+	w.shoot(t, "deletion")
+	if rows := must(t, w.tab, chromedp.Evaluate[int](`document.querySelectorAll("tbody tr").length`)); rows != 301 {
+		t.Errorf("the page lists %d keys, want the 301 of the question", rows)
+	}
+
+	w.press(t, "Delete the keys", enter)
+	w.await(t, "Keys deleted", "301", "Look at the keys, and decide")
+	w.press(t, "Look at the keys, and decide", enter)
+	w.await(t, "carts:4711")
+	w.lacks(t, "carts:300")
+	w.press(t, "Delete the keys", enter)
+	w.await(t, "is done")
+	w.Must(t, "quiesce cache rm carts --yes")
 }
 
 func (w *world) chartsOfCache(t harness.T) {

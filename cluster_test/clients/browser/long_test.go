@@ -27,6 +27,7 @@ func TestLong_PageWorksInChromium(t *testing.T) {
 	w.populate(r)
 	check("a wrong cached value is found and fixed, and a masked column stays masked", w.wrongValue)
 	check("the card of a repair that awaits approval leads to that approval", w.approval)
+	check("a deletion first shows exactly its keys, also after a change of leader", w.deletion)
 	check("a cache is added: a table is chosen, its plan is changed and confirmed", w.addCache)
 	check("a cache's screen names the rows that fail, and who has paused it", w.failingRows)
 	check("a cache that a file declares is changed and removed", w.changesAndRemovesCache)

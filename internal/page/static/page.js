@@ -73,3 +73,10 @@ document.addEventListener("visibilitychange", watch);
 addEventListener("pagehide", close);
 setInterval(watch, retryMs);
 watch();
+
+// The cluster limits a reason in bytes, whereas maxlength counts characters.
+document.addEventListener("input", ({target}) => {
+  if (target.name !== "reason") return;
+  const isTooLong = new TextEncoder().encode(target.value).length > target.maxLength;
+  target.setCustomValidity(isTooLong ? `Please shorten the reason to ${target.maxLength} bytes.` : "");
+});
