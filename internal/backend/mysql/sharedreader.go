@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/quiescehq/quiesce/internal/util/coalesce"
 )
 
 // SharedReader lets the sources of one server use one [TransactionReader], which documents the methods. They may be called from
@@ -16,7 +18,14 @@ type SharedReader struct {
 
 	joining sync.Mutex
 	next    *sharedReading // nil if nobody waits for one
+
+	tableWaits   coalesce.Latest[[]TableWait]
+	lockTimeouts coalesce.Latest[uint64]
+	rowLockWaits coalesce.Latest[map[string][]string]
 }
+
+// waitsSharedFor is how long a response about waits serves the other sources of its server.
+const waitsSharedFor = time.Second
 
 // sharedReading is one reading with its callers.
 type sharedReading struct {
@@ -85,6 +94,36 @@ func (s *SharedReader) Processes(ctx context.Context, threads []uint64) (map[uin
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reader.Processes(ctx, threads)
+}
+
+// TableWaits is [TransactionReader.TableWaits]. The caller must not change the result.
+func (s *SharedReader) TableWaits(ctx context.Context) ([]TableWait, error) {
+	return s.askLately(ctx, &s.tableWaits, s.reader.TableWaits)
+}
+
+// LockTimeouts is [TransactionReader.LockTimeouts].
+func (s *SharedReader) LockTimeouts(ctx context.Context) (uint64, error) {
+	return s.askLately(ctx, &s.lockTimeouts, s.reader.LockTimeouts)
+}
+
+// RowLockWaits is [TransactionReader.RowLockWaits]. The caller must not change the result.
+func (s *SharedReader) RowLockWaits(ctx context.Context) (map[string][]string, error) {
+	return s.askLately(ctx, &s.rowLockWaits, s.reader.RowLockWaits)
+}
+
+func (s *SharedReader) askLately[R any](ctx context.Context, latest *coalesce.Latest[R], ask func(context.Context) (R, error)) (R, error) {
+	return latest.Since(ctx, "", time.Now().Add(-waitsSharedFor), func(ctx context.Context) (R, error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return ask(ctx)
+	})
+}
+
+// HowToFindHolder is [TransactionReader.HowToFindHolder].
+func (s *SharedReader) HowToFindHolder(ofRow bool) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.reader.HowToFindHolder(ofRow)
 }
 
 // Kill is [TransactionReader.Kill].
