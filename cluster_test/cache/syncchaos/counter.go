@@ -157,6 +157,24 @@ func (l life) takeCount(command []string) {
 	l.counts[command[1]] = append(l.counts[command[1]], count)
 }
 
+// logWrongCounters shows the keys that differ from their rows, and what the leader knows, because the servers end with the test.
+func (r *run) logWrongCounters() {
+	ctx := context.WithoutCancel(r.t.Context())
+	shown := 0
+	for id := 0; id < counterRows+ballastRows && shown < counterRows; id++ {
+		var count string
+		err := r.world.db.QueryRowContext(ctx, "SELECT count FROM counters WHERE id = ?", id).Scan(&count)
+		if cached := r.world.redis.Client.HGet(ctx, counterPrefix+strconv.Itoa(id), counterField).Val(); cached != count {
+			timeline, _ := r.world.c.Caller().Do(ctx, harness.Request{Method: http.MethodGet, Path: fmt.Sprintf("/v1/keys/timeline?mapping=%s&pk=[%d]", counters, id)})
+			r.t.Logf("counter %d is %q in Redis, and %q in its row (%v); its deliveries: %s", id, cached, count, err, timeline.Body)
+			shown++
+		}
+	}
+
+	status, err := r.world.c.Caller().Do(ctx, harness.Request{Method: http.MethodGet, Path: "/v1/caches/" + counters})
+	r.t.Logf("the status of the counters: %s (%v)", status.Body, err)
+}
+
 // counterOrder checks each value that the counters have had in Redis, and that they end as their rows. It counts a wrong write once,
 // although several lives may have it.
 func (v *Verdict) counterOrder(ctx context.Context, e evidence, lives []life) error {

@@ -29,6 +29,12 @@ var errBusy = errors.New("something is under way")
 func (r *run) awaitRest() {
 	r.t.Helper()
 	r.world.c.AwaitWhole()
+	defer func() {
+		if r.t.Failed() {
+			r.logWrongCounters()
+		}
+	}()
+
 	quiet := 0
 	harness.Eventually(r.t, restWithin, "everything to come to rest", func() error {
 		if err := r.busy(); err != nil {
