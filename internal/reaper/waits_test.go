@@ -28,7 +28,6 @@ type waitWorld struct {
 }
 
 func newWaitWorld(t *testing.T) waitWorld {
-	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
 	w.watch = DefaultWatch()
@@ -109,6 +108,8 @@ func threadsIn(wait Wait) (threads []uint64) {
 func anyWait(Wait) bool { return true }
 
 func TestWaits_NameTheHolderOfARowOnlyIfTheServerDoes(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
 	for name, writer := range map[string][]string{
 		"one long wait": {"UPDATE stock SET n = 2 WHERE id = 1"},
 		"retries":       {"SET innodb_lock_wait_timeout = 1", "UPDATE stock SET n = 2 WHERE id = 1"},
@@ -144,6 +145,8 @@ func TestWaits_NameTheHolderOfARowOnlyIfTheServerDoes(t *testing.T) {
 }
 
 func TestWaits_OutsideInnoDBHaveOnlyCandidates(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
 	for name, c := range map[string]struct {
 		holder      []string
 		waiter      string
@@ -173,6 +176,8 @@ func TestWaits_OutsideInnoDBHaveOnlyCandidates(t *testing.T) {
 }
 
 func TestWaits_ThatAreHarmlessAreNotReported(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
 	for name, begin := range map[string]func(w waitWorld){
 		"the probes of a fence": func(w waitWorld) {
 			services.ExecAll(w, w.db, mysql.OutboxTables...)
