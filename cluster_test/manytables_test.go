@@ -83,6 +83,82 @@ func TestManyTables_AreAppliedInOrderAndDescribedTogether(t *testing.T) {
 	}
 }
 
+func TestManyTables_ShareTheLooksOfApplyAndExport(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	const tables = 63
+	pair := services.Own(t)
+	db := services.Open(t, pair.MySQLAdminDSN)
+	source, err := mysql.ParseDSN(pair.MySQLDSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	source.Addr = harness.Distant(t, source.Addr, otherZone)
+
+	file := "caches:\n"
+	for i := range tables {
+		table := fmt.Sprintf("%s.t%02d", source.DBName, i)
+		services.ExecAll(t, db, "CREATE TABLE "+table+" (id INT PRIMARY KEY)", "INSERT INTO "+table+" VALUES (1)")
+		file += fmt.Sprintf("  t%02d: {}\n", i)
+	}
+	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: source.FormatDSN(), Binlog: source.FormatDSN(),
+		Redis: harness.Distant(t, pair.RedisAddr, otherZone), Settings: map[string]string{"reconcile": "{spot_checks_per_second: 0}"}})
+	shell := c.Shell()
+	shell.Write(t, "caches.yaml", file)
+
+	// With a long timeout, the sizes of the groups do not depend on the speed of the machine.
+	wantAtMost := func(command string, limits map[string]int) {
+		services.ExecAll(t, db, "SET GLOBAL log_output = 'TABLE'", "TRUNCATE mysql.general_log", "SET GLOBAL general_log = ON")
+		shell.Run(t, "quiesce --timeout 2m "+command).Want(t, 0)
+		services.Exec(t, db, "SET GLOBAL general_log = OFF")
+		for like, limit := range limits {
+			got := services.Value[int](t, db, "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE '"+like+"'")
+			if got == 0 || got > limit {
+				t.Errorf("%s has caused %d statements like %s, want 1 to %d", command, got, like, limit)
+			}
+		}
+	}
+
+	// There are three groups of plans, six of additions, and one last check. Each may need a second look for its late requests.
+	const looksMax = 20
+	wantAtMost("apply -f caches.yaml --yes", map[string]int{
+		"SELECT @@log_bin AS log_bin": looksMax, // of the source's account
+		"%CURRENT_USER() AS name%":    looksMax, // of the binlog account
+		"%":                           45 * tables,
+	})
+	wantAtMost("export", map[string]int{"%information_schema.COLUMNS%": tables / 3})
+}
+
+func TestManyTables_ShareOneScanOfALargeRedis(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	const tables, keys, keysInACall = 8, 400_000, 2_500
+	pair, cache := services.Own(t), services.OwnRedis(t)
+	file := "caches:\n"
+	for i := range tables {
+		services.Exec(t, services.Open(t, pair.MySQLDSN), fmt.Sprintf("CREATE TABLE t%d (id INT PRIMARY KEY)", i))
+		file += fmt.Sprintf("  t%d: {}\n", i)
+	}
+	cache.Do("EVAL", fmt.Sprintf("for i = 1, %d do redis.call('SET', 'session:' .. i, 1) end return redis.call('SET', 't3:cart', 1)", keys), 0)
+	c := harness.Start(t, harness.Options{Nodes: 1, MySQL: pair.MySQLDSN, Binlog: pair.MySQLDSN, Redis: harness.Distant(t, cache.Addr, otherZone),
+		Settings: map[string]string{"reconcile": "{spot_checks_per_second: 0}"}})
+	shell := c.Shell()
+	shell.Write(t, "caches.yaml", file)
+
+	// Nobody answers the question, so the command ends after its plan.
+	printed, _ := shell.Try(t, "quiesce --timeout 1m apply -f caches.yaml --show-rows </dev/null")
+	if strings.Count(printed, "so this cache owns them") != tables-1 || !strings.Contains(printed, "Redis has keys such as t3:cart already") {
+		t.Errorf("want all caches but t3 to own their keys:\n%s", printed)
+	}
+
+	// The short scans of the plans come on top of the complete one.
+	var calls int
+	_, _ = fmt.Sscanf(cache.Info("commandstats", "cmdstat_scan"), "calls=%d", &calls)
+	if pass := keys / keysInACall; calls < pass/2 || calls > 3*pass {
+		t.Errorf("got %d calls of SCAN, want about the %d of one pass", calls, pass)
+	}
+}
+
 func TestPutCache_InspectsItsTableOnce(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
@@ -97,8 +173,8 @@ func TestPutCache_InspectsItsTableOnce(t *testing.T) {
 	shell.Run(t, "quiesce apply -f caches.yaml --yes").Want(t, 0)
 	services.Exec(t, db, "SET GLOBAL general_log = OFF")
 
-	// Only an inspection asks for generated columns.
-	inspections := services.Value[int](t, db, "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE '%DEFAULT_GENERATED%'")
+	// Only an inspection has the server explain a read by key.
+	inspections := services.Value[int](t, db, "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE 'EXPLAIN%read_only%'")
 	if inspections != 3 {
 		t.Errorf("got %d inspections, want 3: for the plan, for the PUT and after the backfill", inspections)
 	}

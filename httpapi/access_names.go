@@ -41,7 +41,7 @@ var levels = map[string]access.Level{
 
 	api.OpPutMapping: access.Operate, api.OpDeleteMapping: access.Operate, "mappings.check": access.Operate, "mappings.get": access.Read, "mappings.list": access.Read,
 	api.OpDiscardMapping: access.Operate, "caches.remove": access.Operate, "sources.table": access.Operate, "sources.tables": access.Operate,
-	api.OpEnqueue: access.Use, api.OpPrepare: access.Use, api.OpSubmitPrepared: access.Use, api.OpCancelPrepared: access.Use,
+	"targets.search": access.Operate, api.OpEnqueue: access.Use, api.OpPrepare: access.Use, api.OpSubmitPrepared: access.Use, api.OpCancelPrepared: access.Use,
 	api.OpPauseOutbox: access.Operate, api.OpResumeOutbox: access.Operate, "outbox.replay": access.Operate, "outbox.discard": access.Operate,
 	"outbox.nudge": access.Use, "outbox.wait": access.Use, "outbox.stats": access.Read,
 	"outbox.list": access.Operate, "outbox.dead": access.Operate, "outbox.prepared": access.Operate,

@@ -46,11 +46,34 @@ func (s *Server) survey(ctx context.Context, name string, request *api.SurveyReq
 	return &answer[api.Survey]{Index: s.revision(), Body: found}, nil
 }
 
+func (s *Server) searchKeys(ctx context.Context, request *api.KeySearch) (*answer[api.KeysFound], error) {
+	target, p := exchangeOf(ctx).subject()
+	if p != nil {
+		return nil, p
+	}
+	if err := permit(ctx, access.Operate, target); err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(request.Patterns, func(pattern string) bool { return len(pattern) > api.PatternBytesMax }) {
+		return nil, invalid("body.patterns", fmt.Sprintf("must have at most %d bytes each", api.PatternBytesMax))
+	}
+	if err := s.fresh(ctx, api.Linearizable); err != nil {
+		return nil, err
+	}
+
+	found, err := s.cfg.Mappings.SearchKeys(ctx, target, *request)
+	if err != nil {
+		return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
+	}
+	return &answer[api.KeysFound]{Index: s.revision(), Body: found}, nil
+}
+
 func (s *Server) planCache(ctx context.Context, request *api.CacheRequest) (*answer[api.CachePlan], error) {
 	name, p := exchangeOf(ctx).subject()
 	if p != nil {
 		return nil, p
 	}
+	ctx = coalesce.WithRequest(ctx)
 	plan, err := s.plan(ctx, name, request, access.Operate)
 	if refused, is := errors.AsType[*refusal](err); is && refused.Code == api.CodeForbidden {
 		plan, err = s.planForReader(ctx, name, request)
@@ -127,7 +150,7 @@ func hideRows(plan *api.CachePlan) {
 func (s *Server) putCache() operation[api.CacheRequest, api.MappingVersion] {
 	return operation[api.CacheRequest, api.MappingVersion]{s: s, name: api.OpPutCache,
 		command: func(ctx context.Context, c call[api.CacheRequest]) (fsm.Command, error) {
-			ctx = coalesce.WithMemo(ctx) // the plan and the command inspect the same table
+			ctx = coalesce.WithRequest(ctx)
 			c.body.SchemaOnly = false
 			plan, err := s.plan(ctx, c.subject, c.body, access.Operate)
 			if err != nil {

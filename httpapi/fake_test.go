@@ -311,6 +311,10 @@ func (*fakeMappings) Table(_ context.Context, _, name string) (api.Table, error)
 	return api.Table{Name: name, Columns: []api.TableColumn{{Name: "id", Type: "bigint", KeyPart: 1}}, UniqueKeys: [][]string{{"id"}}}, nil
 }
 
+func (*fakeMappings) SearchKeys(_ context.Context, _ string, asked api.KeySearch) (api.KeysFound, error) {
+	return api.KeysFound{Keys: map[string]string{asked.Patterns[0]: strings.ReplaceAll(asked.Patterns[0], "*", "7")}}, nil
+}
+
 func (*fakeMappings) Tables(context.Context, string) ([]string, error) {
 	return []string{"customers", "order_items", "orders"}, nil
 }

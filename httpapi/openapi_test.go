@@ -38,7 +38,7 @@ var contract = []string{
 	"GET /v1/transactions", "POST /v1/transactions/{id}/kill",
 	"GET /v1/caches", "GET /v1/caches/{name}", "GET /v1/caches/{name}/history", "POST /v1/caches/{name}/wait", "POST /v1/caches/{name}/repair",
 	"PUT /v1/caches/{name}", "POST /v1/caches/{name}/plan", "POST /v1/caches/{name}/survey", "POST /v1/surveys", "POST /v1/barrier",
-	"GET /v1/watermarks", "DELETE /v1/caches/{name}",
+	"GET /v1/watermarks", "DELETE /v1/caches/{name}", "POST /v1/targets/{name}/search",
 	"GET /v1/sources", "GET /v1/sources/{name}/table", "GET /v1/sources/{name}/tables", "POST /v1/mappings/{name}/discard", "GET /v1/targets",
 	"PUT /v1/mappings/{name}", "GET /v1/mappings/{name}", "DELETE /v1/mappings/{name}", "GET /v1/mappings",
 	"POST /v1/outbox/events", "POST /v1/outbox/wait", "GET /v1/outbox/events", "GET /v1/outbox/dead", "GET /v1/outbox/stats",

@@ -55,6 +55,7 @@ type Mappings interface {
 
 	Table(ctx context.Context, source, table string) (api.Table, error)
 	Tables(ctx context.Context, source string) ([]string, error)
+	SearchKeys(ctx context.Context, target string, asked api.KeySearch) (api.KeysFound, error)
 
 	// PlanCache and SurveyCache call permit for each source or target before they use it, and return the error of that call.
 	PlanCache(ctx context.Context, name string, request api.CacheRequest, permit func(server string) error) (api.CachePlan, error)

@@ -40,6 +40,7 @@ func (s *Server) routes() {
 	look(s, "/v1/sources/{name}/table", "sources.table", s.describeTable)
 	look(s, "/v1/sources/{name}/tables", "sources.tables", s.listTables)
 	look(s, "/v1/targets", "targets.list", s.targets)
+	plain(s, post, "/v1/targets/{name}/search", "targets.search", s.searchKeys)
 
 	endpoint(post, "/v1/sessions", s.openSession())
 	endpoint(remove, "/v1/sessions/{id}", s.closeSession())

@@ -152,6 +152,10 @@ leader saves the replaced state to a file. Stream the backup: curl -X POST -T FI
 		api.CodeMappingInvalid, api.CodeSourceUnreachable),
 	"targets.list": doc("List the Redis servers",
 		"Those that the nodes name in their configuration, how the responding node sees them, and which nodes reach them."),
+	"targets.search": doc("Look for the keys of other programs",
+		`Scans Redis for about a second, and returns a key for each pattern under which it meets one that belongs to no cache. Repeat
+the request with the cursor until the response has none. A new cache can own the patterns that are left. It changes nothing.`,
+		api.CodeMappingInvalid, api.CodeTargetUnreachable),
 
 	api.OpOpenSession: doc("Open a session",
 		`A session is a lease. If it is not renewed in time, it ends and its locks are released. Send a keepalive three

@@ -39,6 +39,10 @@ func (noServers) Table(context.Context, string, string) (api.Table, error) {
 	return api.Table{}, httpapi.ErrNoSources
 }
 
+func (noServers) SearchKeys(context.Context, string, api.KeySearch) (api.KeysFound, error) {
+	return api.KeysFound{}, httpapi.ErrNoSources
+}
+
 func (noServers) PlanCache(context.Context, string, api.CacheRequest, func(string) error) (api.CachePlan, error) {
 	return api.CachePlan{}, httpapi.ErrNoSources
 }

@@ -78,6 +78,7 @@ type options struct {
 	against string
 
 	tableCounts, distancesMs []int
+	commandLine              string
 }
 
 // writes returns the number of rows that the steady load updates.
@@ -105,6 +106,7 @@ func parse(args []string, out io.Writer) (options, error) {
 	flags.StringVar(&o.against, "against", "", "the path of another build of the node, which also gets turns in the parts redis-cluster, triggers and stall")
 	flags.Func("tables", "the numbers of small tables in the part tables (default 3,30,300)", numbersFlag(&o.tableCounts, 1, fsm.MappingsMax))
 	flags.Func("distances", "the milliseconds that this part adds to each round trip (default 0,30)", numbersFlag(&o.distancesMs, 0, distanceMsMax))
+	flags.StringVar(&o.commandLine, "cli", "", "the absolute path of another build of quiesce, under that name, which this part runs")
 	if err := o.Parse(flags, args); err != nil {
 		return o, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -67,12 +68,16 @@ func (x *tablesTurn) start(distance time.Duration) {
 
 func (x *tablesTurn) run(ctx context.Context) {
 	shell := x.nodes.Shell()
+	if x.commandLine != "" {
+		shell = shell.With(harness.Path(filepath.Dir(x.commandLine)))
+	}
 	shell.Write(x.t, "caches.yaml", x.createTables(ctx))
 	apply := func() {
 		shell.Start(x.t, "quiesce apply -f caches.yaml --yes").Result(x.t, tablesTurnMax).Want(x.t, 0)
 	}
 	x.begin(ctx, apply)("apply")
 	x.begin(ctx, apply)("apply_unchanged")
+	x.begin(ctx, func() { shell.Start(x.t, "quiesce export").Result(x.t, tablesTurnMax).Want(x.t, 0) })("export")
 	x.begin(ctx, func() { x.must(load.Wait(ctx, restMeasured)) })("rest")
 
 	x.interrupt(ctx, "new_leader", func() { x.must(x.nodes.client.Call(ctx, http.MethodPost, "/v1/cluster/transfer", nil, nil)) })

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/cache/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -122,6 +123,7 @@ func (c *cli) apply(ctx context.Context, asked applyAsked) error {
 	}
 
 	p.askQuestions()
+	defer p.schemas.close()
 	if err := p.carryOut(ctx); err != nil {
 		return err
 	}
@@ -182,6 +184,7 @@ func (p *filePlan) carryOut(ctx context.Context) error {
 		left = left[len(group):]
 		errs := p.concurrently(group, heading, func(c *change) error { return p.makeAndReport(ctx, c) })
 		if group[0].isIndependent() {
+			sizer.size = len(group) // costly caches and others that must wait can make it smaller
 			sizer.note(time.Since(began))
 		}
 
@@ -240,7 +243,6 @@ func (p *filePlan) declareCache(ctx context.Context, a *addition) error {
 	if a.plan.Unchanged { // only its file is noted
 		return a.put(ctx, false)
 	}
-	defer a.close()
 	if a.spec.Way == mapping.WayTrigger {
 		if err := a.openOwnSchema(ctx); err != nil {
 			return err
@@ -295,15 +297,33 @@ func (p *filePlan) awaitFills(ctx context.Context) error {
 	heading := func(c *change) { fmt.Fprintf(p.out, "waiting for cache %s\n", c.Name) }
 
 	var failed []string
+	report := func(name string, err error) {
+		if err != nil {
+			p.say("cache " + name + ": " + withAdvice(err))
+			failed = append(failed, name)
+		}
+	}
+
+	var filled []*addition
 	for len(left) > 0 {
 		group := nextGroup(left, cachesAtOnce)
 		left = left[len(group):]
 		for i, err := range p.concurrently(group, heading, func(c *change) error { return c.cache.finish(ctx) }) {
-			if err != nil {
-				p.say("cache " + group[i].Name + ": " + withAdvice(err))
-				failed = append(failed, group[i].Name)
+			report(group[i].Name, err)
+			if err == nil && group[i].cache.written != nil {
+				filled = append(filled, group[i].cache)
 			}
 		}
+	}
+
+	// One check of each target counts its evictions. If it fails for a reason of its own cache, the next cache makes another.
+	setups := map[string]*api.MappingSetup{}
+	for _, a := range filled {
+		var err error
+		if setups[a.spec.Target] == nil {
+			setups[a.spec.Target], err = a.setupOfTarget(ctx)
+		}
+		report(a.name, cmp.Or(err, a.checkEvictions(setups[a.spec.Target])))
 	}
 
 	if len(failed) > 0 {
@@ -314,7 +334,6 @@ func (p *filePlan) awaitFills(ctx context.Context) error {
 
 // finish is what follows declare for the entry of a file.
 func (a *addition) finish(ctx context.Context) error {
-	defer a.close()
 	steps := []func(context.Context) error{a.awaitFill}
 	if !a.plan.Fills && a.spec.Mode != mapping.Invalidate {
 		a.step("rows", "stay as they are")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,24 +12,45 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// Checking a cache takes the leader dozens of round trips to its servers, and it shares most of them among concurrent requests. So the
-// caches of a file are planned, added and awaited several at a time.
+// Checking a cache takes the leader dozens of round trips to its servers, and it shares most of them among requests that arrive together.
+// So the caches of a file are planned, added and awaited in groups.
 const (
-	cachesAtOnce = 16
-
-	// costlyWeight is how many caches one counts for whose checks cannot be shared. That leaves half of a source's connections to the
-	// deliveries.
-	costlyWeight = 4
+	cachesAtOnce = 64
+	plansAtFirst = 16
+	costlyAtOnce = 4 // which leaves half of a source's connections to the deliveries
 )
 
-// planWeight returns how many of cachesAtOnce the plan of an entry takes.
-func planWeight(entry appfile.Cache) int64 {
+// isCostly reports whether the checks of an entry cannot be shared.
+func isCostly(entry appfile.Cache) bool {
 	request, spec := entry.Request, mapping.SpecOf(entry.Request.Spec)
 	examinesKeys := request.Adopt || spec.Mode == mapping.Invalidate
-	if examinesKeys || spec.TableName().IsPattern() || len(spec.Sources) > 0 {
-		return costlyWeight
+	return examinesKeys || spec.TableName().IsPattern() || len(spec.Sources) > 0
+}
+
+// firstGroup returns as many of the first items as a group of a size can have.
+func firstGroup[T any](items []T, size int, isCostly func(T) bool) []T {
+	items = items[:min(len(items), size)]
+	costly := 0
+	for i, item := range items {
+		if isCostly(item) {
+			costly++
+		}
+		if costly > costlyAtOnce {
+			return items[:i]
+		}
 	}
-	return 1
+	return items
+}
+
+// nextPlanSize returns the size of the next group of plans. It doubles only if twice the time would be far from the timeout.
+func nextPlanSize(size int, took, timeout time.Duration) int {
+	switch {
+	case took > timeout/2:
+		return max(size/2, plansAtFirst)
+	case took < timeout/4:
+		return min(2*size, cachesAtOnce)
+	}
+	return size
 }
 
 // isIndependent reports whether a change may be made beside others. A changed or removed cache may free keys for a later one, a prefix
@@ -39,19 +61,18 @@ func (c *change) isIndependent() bool {
 }
 
 // nextGroup returns the first of some changes, with those after it that can be made at the same time.
-func nextGroup(changes []*change, atOnce int64) []*change {
-	count, weight := 0, int64(0)
-	for count < len(changes) && changes[count].isIndependent() && weight+changes[count].weight <= atOnce {
-		weight += changes[count].weight
-		count++
+func nextGroup(changes []*change, size int) []*change {
+	group := firstGroup(changes, size, func(c *change) bool { return c.isCostly })
+	if dependent := slices.IndexFunc(group, func(c *change) bool { return !c.isIndependent() }); dependent >= 0 {
+		return group[:max(dependent, 1)]
 	}
-	return changes[:max(count, 1)]
+	return group
 }
 
 // groupSizer chooses how many caches are added at once. The requests of a group wait for each other, so slow servers get fewer of
 // them, and none comes near its timeout.
 type groupSizer struct {
-	size     int64
+	size     int
 	timeout  time.Duration
 	quickest time.Duration // of the groups so far; it is spent on round trips, which overlap
 }
@@ -60,11 +81,12 @@ type groupSizer struct {
 func (s *groupSizer) note(took time.Duration) {
 	s.quickest = min(cmp.Or(s.quickest, took), took)
 	ifDoubled := took + (took - s.quickest)
+	firstAttempt := s.timeout * 2 / 3
 
 	switch {
-	case took > s.timeout*2/3:
+	case took > firstAttempt:
 		s.size = max(s.size/2, 1)
-	case ifDoubled < s.timeout*4/5:
+	case ifDoubled < firstAttempt:
 		s.size = min(2*s.size, cachesAtOnce)
 	}
 }

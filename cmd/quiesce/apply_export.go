@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/appfile"
 	cacheplan "github.com/quiescehq/quiesce/internal/cache/plan"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/util/coalesce"
 )
 
 func (c *cli) exportCommand() *cobra.Command {
@@ -31,6 +32,7 @@ nothing that operators switch at run time, such as a freeze or a pause.`,
 }
 
 func (c *cli) export(ctx context.Context, name string) error {
+	c.firstAttempt = c.timeout * 2 / 3 // as for a plan
 	have, err := c.takeInventory(ctx)
 	if err != nil {
 		return err
@@ -48,9 +50,13 @@ func (c *cli) export(ctx context.Context, name string) error {
 	for _, s := range have.services {
 		file.AddService(s)
 	}
-	for _, m := range have.mappings {
+	for _, m := range c.spellOutAll(ctx, have.mappings) {
+		for _, warning := range m.warnings {
+			c.say("warning: " + warning)
+		}
+
 		schedule, scheduled := have.schedules[m.Name]
-		file.AddCache(m.Name, c.spelledOut(ctx, m), scheduled)
+		file.AddCache(m.Name, m.spelled, scheduled)
 		if scheduled && !isUsualSchedule(schedule, mapping.SpecOf(m.Spec)) {
 			file.AddSchedule(m.Name, schedule)
 		}
@@ -85,9 +91,35 @@ func (i inventory) onlyFile() string {
 	return files[0]
 }
 
+// exportedMapping is a mapping with the results of spelledOut.
+type exportedMapping struct {
+	api.Mapping
+	spelled  mapping.Spec
+	warnings []string
+}
+
+// spellOutAll asks about many tables at once, because the leader then describes them with shared statements.
+func (c *cli) spellOutAll(ctx context.Context, mappings []api.Mapping) (all []*exportedMapping) {
+	var plain, sharded []*exportedMapping
+	for _, declared := range mappings {
+		m := &exportedMapping{Mapping: declared}
+		all = append(all, m)
+		if mapping.SpecOf(m.Spec).Sharded { // the list of its tables is not shared
+			sharded = append(sharded, m)
+		} else {
+			plain = append(plain, m)
+		}
+	}
+
+	spellOut := func(m *exportedMapping) { m.spelled, m.warnings = c.spelledOut(ctx, m.Mapping) }
+	coalesce.ForEach(plain, cachesAtOnce, spellOut)
+	coalesce.ForEach(sharded, costlyAtOnce, spellOut)
+	return all
+}
+
 // spelledOut returns a specification with the settings that it leaves out, if a new cache would get other values for them.
-func (c *cli) spelledOut(ctx context.Context, m api.Mapping) mapping.Spec {
-	spec := mapping.SpecOf(m.Spec)
+func (c *cli) spelledOut(ctx context.Context, m api.Mapping) (spec mapping.Spec, warnings []string) {
+	spec = mapping.SpecOf(m.Spec)
 	if spec.Way == "" {
 		var cache api.Cache
 		_ = c.call(ctx, http.MethodGet, cachePath(m.Name), nil, &cache) // otherwise it counts as without triggers
@@ -105,14 +137,14 @@ func (c *cli) spelledOut(ctx context.Context, m api.Mapping) mapping.Spec {
 		switch {
 		case !c.lacksColumn(ctx, spec, parent):
 		case spec.Mode != mapping.Invalidate: // its values have that column, so only a person can choose another
-			c.say("warning: cache " + m.Name + " names a column that " + parent.Table + " no longer has, so apply will refuse it; " +
-				"quiesce cache status " + m.Name + " says how to correct the cache")
+			warnings = append(warnings, "cache "+m.Name+" names a column that "+parent.Table+" no longer has, so apply will refuse it; "+
+				"quiesce cache status "+m.Name+" says how to correct the cache")
 		default:
-			c.say("warning: cache " + m.Name + " names a column that " + parent.Table + " no longer has, so it is exported with all columns of that parent")
+			warnings = append(warnings, "cache "+m.Name+" names a column that "+parent.Table+" no longer has, so it is exported with all columns of that parent")
 			spec.Parents[i].Columns = nil
 		}
 	}
-	return spec
+	return spec, warnings
 }
 
 // lacksColumn reports whether the table of a parent is known to lack one of the columns that the parent names.

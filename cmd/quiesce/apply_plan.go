@@ -13,13 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-	"golang.org/x/sync/semaphore"
-
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/cache/appfile"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/util/coalesce"
 	"github.com/quiescehq/quiesce/internal/util/textfile"
 )
 
@@ -40,13 +36,13 @@ type change struct {
 	Action string          `json:"action"`
 	Notes  []api.CacheNote `json:"notes,omitempty"`
 
-	place   string
-	secret  string // see appfile.Cache
-	cache   *addition
-	weight  int64 // see planWeight
-	service api.PutService
-	removal removalAsked
-	begun   *begunRemoval
+	place    string
+	secret   string // see appfile.Cache
+	cache    *addition
+	isCostly bool // see the function
+	service  api.PutService
+	removal  removalAsked
+	begun    *begunRemoval
 
 	schedule *api.PutSchedule // that the entry declares
 }
@@ -70,8 +66,7 @@ type filePlan struct {
 	warnings  []string
 	faults    []error
 	dsns      map[string]string // by source
-
-	targetChecks coalesce.Group[*api.MappingSetup] // by target
+	schemas   openSchemas
 }
 
 // inventory has the caches and services of the cluster.
@@ -114,7 +109,7 @@ func (c *cli) planFiles(ctx context.Context, asked applyAsked) (*filePlan, error
 	// Checks on distant servers take seconds, and the leader would begin them anew for a second attempt.
 	c.firstAttempt = c.timeout * 2 / 3
 
-	p := &filePlan{cli: c, asked: asked, app: app, dsns: map[string]string{}}
+	p := &filePlan{cli: c, asked: asked, app: app, dsns: map[string]string{}, schemas: openSchemas{}}
 	if p.inventory, err = c.takeInventory(ctx); err != nil {
 		return nil, err
 	}
@@ -220,27 +215,31 @@ func (c *cli) requireTarget(ctx context.Context, name string) error {
 func (p *filePlan) planCaches(ctx context.Context) error {
 	planned := make([]*addition, len(p.app.Caches))
 	faults := make([]error, len(planned))
-	progress := p.progress(len(planned))
+	said := time.Now()
 
-	group, ctx := errgroup.WithContext(ctx)
-	capacity := semaphore.NewWeighted(cachesAtOnce)
-	for i, entry := range p.app.Caches {
-		group.Go(func() error {
-			if err := capacity.Acquire(ctx, planWeight(entry)); err != nil {
-				return err
-			}
-			defer capacity.Release(planWeight(entry))
+	for done, size := 0, plansAtFirst; done < len(planned); {
+		began := time.Now()
+		group := firstGroup(p.app.Caches[done:], size, isCostly)
+		var requests sync.WaitGroup
+		for i, entry := range group {
+			requests.Go(func() { planned[done+i], faults[done+i] = p.planCache(ctx, entry) })
+		}
+		requests.Wait()
+		if at := slices.IndexFunc(faults, silent); at >= 0 {
+			return faults[at]
+		}
 
-			defer progress()
-			planned[i], faults[i] = p.planCache(ctx, entry)
-			if silent(faults[i]) {
-				return faults[i]
-			}
-			return nil
-		})
-	}
-	if err := group.Wait(); err != nil {
-		return err
+		// The servers are hardly asked about an unchanged or a faulty entry, so its time says nothing about the next ones.
+		isQuick := func(a *addition) bool { return a == nil || a.plan.Unchanged }
+		if len(group) == size && !slices.ContainsFunc(planned[done:done+size], isQuick) {
+			size = nextPlanSize(size, time.Since(began), p.timeout)
+		}
+
+		done += len(group)
+		if time.Since(said) > progressAfter && done < len(planned) {
+			said = time.Now()
+			p.say(fmt.Sprintf("checked %d of %d caches", done, len(planned)))
+		}
 	}
 
 	for i, entry := range p.app.Caches {
@@ -251,22 +250,6 @@ func (p *filePlan) planCaches(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// progress returns a function that counts a planned cache. Any goroutine may call it.
-func (p *filePlan) progress(all int) func() {
-	var mu sync.Mutex
-	said := time.Now()
-	done := 0
-	return func() {
-		mu.Lock()
-		defer mu.Unlock()
-		done++
-		if time.Since(said) > progressAfter && done < all {
-			said = time.Now()
-			p.say(fmt.Sprintf("checked %d of %d caches", done, all))
-		}
-	}
 }
 
 func (p *filePlan) mappingNamed(name string) (api.Mapping, bool) {
@@ -283,7 +266,7 @@ func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*additio
 	hidesRows := p.hidesRows()
 	request.NoRows = hidesRows
 
-	a := &addition{cli: p.cli, name: entry.Name, entry: &request, hidesRows: hidesRows, targetChecks: &p.targetChecks}
+	a := &addition{cli: p.cli, name: entry.Name, entry: &request, hidesRows: hidesRows, schemas: p.schemas}
 	a.asked = cacheAsked{noSchedule: request.NoSchedule,
 		force: request.Force, overwrite: request.Overwrite, adopt: request.Adopt, takeOver: request.TakeOver,
 		literalPrefixes: request.LiteralPrefixes}
@@ -312,7 +295,7 @@ func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*additio
 }
 
 func (p *filePlan) addCache(entry appfile.Cache, a *addition) {
-	c := &change{Kind: kindCache, Name: a.name, Action: actionAdd, cache: a, place: entry.Place, secret: entry.DSNSecret, weight: planWeight(entry)}
+	c := &change{Kind: kindCache, Name: a.name, Action: actionAdd, cache: a, place: entry.Place, secret: entry.DSNSecret, isCostly: isCostly(entry)}
 	present, exists := p.mappingNamed(a.name)
 	if exists {
 		c.Action = actionChange
@@ -406,6 +389,9 @@ func removalOf(m api.Mapping, keys bool) *change {
 
 // prove makes the checks that need the operator's MySQL account, or a long scan of Redis.
 func (p *filePlan) prove(ctx context.Context) error {
+	defer p.schemas.close() // the user may take long to answer, and the address may lead to another server by then
+
+	var caches []*addition
 	for _, c := range p.changes {
 		var err error
 		switch {
@@ -413,6 +399,7 @@ func (p *filePlan) prove(ctx context.Context) error {
 			c.place = "cache " + c.Name
 			err = p.proveRemoval(ctx, c)
 		case c.cache != nil && !c.cache.plan.Unchanged:
+			caches = append(caches, c.cache)
 			err = p.proveCache(ctx, c)
 		}
 		if err != nil {
@@ -422,22 +409,24 @@ func (p *filePlan) prove(ctx context.Context) error {
 			break
 		}
 	}
-	return p.refuseFile(p.faults...)
+
+	if err := p.refuseFile(p.faults...); err != nil {
+		return err
+	}
+	return p.scanPrefixes(ctx, caches)
 }
 
 func (p *filePlan) proveCache(ctx context.Context, c *change) (err error) {
 	a := c.cache
-	defer a.close()
 	hadTriggers := a.old != nil && p.hasTriggers(ctx, a.name)
-	if a.spec.Way == mapping.WayTrigger || hadTriggers {
-		if a.asked.dsn, err = p.dsnFor(a.spec.Source, c.secret); err != nil {
-			return err
-		}
-		if err := a.proveTriggers(ctx); err != nil {
-			return err
-		}
+	if a.spec.Way != mapping.WayTrigger && !hadTriggers {
+		return nil
 	}
-	return a.scanPrefix(ctx)
+
+	if a.asked.dsn, err = p.dsnFor(a.spec.Source, c.secret); err != nil {
+		return err
+	}
+	return a.proveTriggers(ctx)
 }
 
 func (p *filePlan) proveRemoval(ctx context.Context, c *change) (err error) {

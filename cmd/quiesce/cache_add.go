@@ -17,7 +17,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	cacheplan "github.com/quiescehq/quiesce/internal/cache/plan"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/util/coalesce"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -74,8 +73,8 @@ $` + envDSN + ` or from the terminal. It is neither stored nor shown.`,
 		Args: takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			asked.given = cmd.Flags().Changed
-			a := &addition{cli: c, asked: asked}
-			defer a.close()
+			a := &addition{cli: c, asked: asked, schemas: openSchemas{}}
+			defer a.schemas.close()
 			return a.run(cmd.Context(), args[0])
 		},
 	}
@@ -125,9 +124,10 @@ type addition struct {
 	asked cacheAsked
 	entry *api.CacheRequest // of a file; nil for cache add
 
-	hidesRows    bool
-	isDescribed  bool                               // its plan was shown before a question
-	targetChecks *coalesce.Group[*api.MappingSetup] // of the file; nil for cache add
+	schemas openSchemas // the caches of a file share them
+
+	hidesRows   bool
+	isDescribed bool // its plan was shown before a question
 
 	name     string
 	old      *mapping.Spec // nil for a new cache
@@ -140,13 +140,22 @@ type addition struct {
 	schema   *mysql.Schema // nil unless triggers are created or dropped
 	triggers mysql.TriggerPlan
 	changes  mysql.TriggerChange
+
+	declaredAt time.Time // when the cluster had the mapping, and the table its triggers
+	written    *uint64   // the rows that its fill has written; nil unless that has succeeded
 }
 
-func (a *addition) close() {
-	if a.schema != nil {
-		_ = a.schema.Close()
-		a.schema = nil
+// openSchemas has the connections of the operator's accounts. Only caches that are not changed at the same time as others use it.
+type openSchemas map[schemaLogin]*mysql.Schema
+
+type schemaLogin struct{ source, dsn string }
+
+// close ends the connections. Others may be opened afterwards.
+func (s openSchemas) close() {
+	for _, schema := range s {
+		_ = schema.Close()
 	}
+	clear(s)
 }
 
 // step prints one line of the report of cache add or cache rm.
@@ -172,7 +181,7 @@ func (a *addition) run(ctx context.Context, name string) error {
 	if err := a.proveTriggers(ctx); err != nil {
 		return err
 	}
-	if err := a.scanPrefix(ctx); err != nil {
+	if err := a.scanPrefixes(ctx, []*addition{a}); err != nil {
 		return err
 	}
 
@@ -219,6 +228,7 @@ func inTurn(ctx context.Context, steps ...func(context.Context) error) error {
 
 // declare stores the mapping and creates its triggers. The former way reports changes until the new one does.
 func (a *addition) declare(ctx context.Context) error {
+	defer func() { a.declaredAt = time.Now() }()
 	if a.old != nil && a.old.Way == mapping.WayBinlog {
 		return inTurn(ctx, a.findLastOver, a.createTriggers, a.putCache)
 	}
@@ -361,13 +371,22 @@ func obstacleError(obstacles []api.CacheObstacle) error {
 
 // openOwnSchema connects with the operator's account to the database that the nodes read.
 func (a *addition) openOwnSchema(ctx context.Context) (err error) {
+	login := schemaLogin{source: a.spec.Source, dsn: a.asked.dsn}
+	if a.schema = a.schemas[login]; a.schema != nil {
+		return nil
+	}
+
 	var all api.Sources
 	if err := a.call(ctx, http.MethodGet, "/v1/sources", nil, &all); err != nil {
 		return err
 	}
 	source, err := onlyServer("source", a.spec.Source, all.Sources)
-	if err == nil {
-		a.schema, err = a.openSchema(ctx, a.asked.dsn, source)
+	if err != nil {
+		return err
+	}
+
+	if a.schema, err = a.openSchema(ctx, a.asked.dsn, source); err == nil {
+		a.schemas[login] = a.schema
 	}
 	return err
 }
@@ -561,29 +580,5 @@ func (a *addition) dropFormerTriggers(ctx context.Context) error {
 		return advise(err, "the cache is right, but its triggers are still there: quiesce source triggers %s --drop", a.name)
 	}
 	a.step("triggers", "dropped %s", strings.Join(dropped, ", "))
-	return nil
-}
-
-// scanPrefix finds out whether the cache owns its keys' form, if Redis is too large for the short scan of the plan.
-func (a *addition) scanPrefix(ctx context.Context) error {
-	if !a.plan.PrefixUnknown {
-		return nil
-	}
-	patterns := a.spec.KeyPatterns()
-	count := api.NewCleanup{Target: a.spec.Target, Patterns: patterns, DryRun: true, Reason: "cache add " + a.name}
-	found, err := a.runCleanup(ctx, count, func(x api.Cleanup) bool { return x.Matched > 0 })
-	if err != nil {
-		return ctx.Err() // otherwise the note of the plan stays true
-	}
-	a.spec.OwnsPrefix = found.Matched == 0
-	example := strings.Join(found.Samples[:min(1, len(found.Samples))], "")
-	if example != "" && (a.hidesRows || a.spec.HasSecretKey()) {
-		example = text.Hidden
-	}
-	for i, note := range a.plan.Notes {
-		if note.Topic == cacheplan.TopicPrefix {
-			a.plan.Notes[i] = cacheplan.PrefixNote(patterns[0], example, a.spec.OwnsPrefix)
-		}
-	}
 	return nil
 }

@@ -65,8 +65,8 @@ See docs/adopt.md for the promise and its assumptions.`,
 				asked.table = args[0]
 			}
 
-			a := &addition{cli: c, asked: asked}
-			defer a.close()
+			a := &addition{cli: c, asked: asked, schemas: openSchemas{}}
+			defer a.schemas.close()
 			return a.run(cmd.Context(), cmp.Or(name, args[0]))
 		},
 	}

@@ -80,13 +80,12 @@ func (a *addition) awaitFill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	after, err := a.setupOfTarget(ctx)
-	if err != nil {
-		return err
-	}
-	if after != nil && after.Evicted > a.plan.Setup.Evicted {
-		evicted := after.Evicted - a.plan.Setup.Evicted
-		return a.adviseMemory(fmt.Errorf("the fill wrote %s, but Redis evicted %s meanwhile", text.Count(written, "row"), text.Count(evicted, "key")))
+	a.written = &written
+	if a.entry == nil { // the caches of a file share one check
+		after, err := a.setupOfTarget(ctx)
+		if err := cmp.Or(err, a.checkEvictions(after)); err != nil {
+			return err
+		}
 	}
 
 	counts := last.Counts
@@ -142,21 +141,20 @@ func mayLackValue(spec mapping.Spec) bool {
 	return omitsNull && !slices.ContainsFunc(spec.Columns, isKey)
 }
 
-// setupOfTarget checks a cache of the same target, for its count of evicted keys. It returns nil if this cache fails its check.
+// setupOfTarget checks the cache, for the memory of its target. It returns nil if the cache fails its check.
 func (a *addition) setupOfTarget(ctx context.Context) (*api.MappingSetup, error) {
-	check := func(ctx context.Context) (*api.MappingSetup, error) {
-		var checked api.MappingCheck
-		err := a.post(ctx, mappingPath(a.name)+"/check", nil, &checked)
-		return checked.Setup, err
-	}
+	var checked api.MappingCheck
+	err := a.post(ctx, mappingPath(a.name)+"/check", nil, &checked)
+	return checked.Setup, err
+}
 
-	// A check takes dozens of round trips, so the caches of a file share one. But it may fail for a reason that concerns only its cache.
-	if a.targetChecks != nil {
-		if setup, _ := a.targetChecks.Do(ctx, a.spec.Target, check); setup != nil {
-			return setup, nil
-		}
+// checkEvictions returns an error if Redis has evicted keys between the plan and a check after the fill, which may be nil.
+func (a *addition) checkEvictions(after *api.MappingSetup) error {
+	if after == nil || after.Evicted <= a.plan.Setup.Evicted {
+		return nil
 	}
-	return check(ctx)
+	evicted := after.Evicted - a.plan.Setup.Evicted
+	return a.adviseMemory(fmt.Errorf("the fill wrote %s, but Redis evicted %s meanwhile", text.Count(*a.written, "row"), text.Count(evicted, "key")))
 }
 
 // adviseMemory says what to do about a fill that did not fit. It offers to remove only a new cache, on which no reader depends yet.
@@ -273,11 +271,13 @@ func (a *addition) reconciliationsAfter(ctx context.Context, id uint64) ([]api.R
 	return slices.DeleteFunc(list.Reconciliations, func(p api.Reconciliation) bool { return p.ID <= id }), err
 }
 
-// awaitCurrent waits until the cache is current as of now, or until its status ends the wait. It says what it waits for.
+// awaitCurrent waits until the cache is current as of its declaration, or until its status ends the wait. It says what it waits for.
+// For most caches of a large file, the leader has shown that by itself while the others were declared.
 func (a *addition) awaitCurrent(ctx context.Context, endsWait func(api.Cache) bool) (answer api.CacheWaited, err error) {
 	began, moved, said := time.Now(), time.Now(), ""
+	asOf := cmp.Or(a.declaredAt, began)
 	for {
-		ask := api.WaitCache{WaitMs: millis(min(time.Second, a.timeout/2)), BeforeMs: uint64(min(time.Since(began), 24*time.Hour).Milliseconds())}
+		ask := api.WaitCache{WaitMs: millis(min(time.Second, a.timeout/2)), BeforeMs: uint64(min(time.Since(asOf), 24*time.Hour).Milliseconds())}
 		if err := a.post(ctx, cachePath(a.name)+"/wait", ask, &answer); err != nil {
 			return answer, err
 		}

@@ -9,7 +9,7 @@ import (
 
 // changes reports whether a request that succeeds has changed something. Checks and tests only ask.
 func changes(method, path string) bool {
-	asks := method == http.MethodPost && slices.Contains([]string{"check", "test", "wait", "plan"}, path[strings.LastIndex(path, "/")+1:])
+	asks := method == http.MethodPost && slices.Contains([]string{"check", "test", "wait", "plan", "search"}, path[strings.LastIndex(path, "/")+1:])
 	return method != http.MethodGet && !asks
 }
 

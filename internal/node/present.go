@@ -94,6 +94,10 @@ func (p *present) Tables(ctx context.Context, source string) ([]string, error) {
 	return withCatalog(p, func(w *work) ([]string, error) { return w.mappings.Tables(ctx, source) })
 }
 
+func (p *present) SearchKeys(ctx context.Context, target string, asked api.KeySearch) (api.KeysFound, error) {
+	return withCatalog(p, func(w *work) (api.KeysFound, error) { return w.mappings.SearchKeys(ctx, target, asked) })
+}
+
 func (p *present) Key(ctx context.Context, m fsm.Mapping, key []json.RawMessage, bytesMax int) (string, error) {
 	return withCatalog(p, func(w *work) (string, error) { return w.mappings.Key(ctx, m, key, bytesMax) })
 }

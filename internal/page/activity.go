@@ -87,6 +87,7 @@ var deeds = map[string]string{
 	"services.read_only false":    "Made a service writable",
 	"sources.table":               "Read the columns of a table",
 	"sources.tables":              "Listed the tables of a source",
+	"targets.search":              "Looked for the keys of other programs",
 	"token.delete":                "Removed a token",
 	"token.end-secret":            "Ended the former secret of a token",
 	"token.new":                   "Created a token",

@@ -51,7 +51,7 @@ func Reason(err error) string {
 // Check returns what prevents or hampers the capture of a mapping, each with its remedy. With the zero Spec, it checks only
 // the server and the account. On MySQL without GTIDs it commits a row of the marker table.
 func (s *Server) Check(ctx context.Context, spec mapping.Spec) []mysql.Finding {
-	server, err := s.checks.Do(ctx, "", func(ctx context.Context) (serverCheck, error) { return s.checkServer(ctx), nil })
+	server, err := s.checks.ForRequest(ctx, "", func(ctx context.Context) (serverCheck, error) { return s.checkServer(ctx), nil })
 	out := slices.Clone(server.findings)
 	if out.failed(err) {
 		return out

@@ -62,7 +62,15 @@ type dump struct {
 
 // connect makes the server send its log from a position. uuid identifies the reader: the server ends an earlier dump that
 // has the same.
-func (s *Server) connect(ctx context.Context, l *link, h Head, from position, reader uint32, uuid string) (*dump, error) {
+func (s *Server) connect(ctx context.Context, l *link, h Head, from position, reader uint32, uuid string) (d *dump, err error) {
+	err = s.account.LogInAside(ctx, func() (err error) {
+		d, err = s.connectOnce(ctx, l, h, from, reader, uuid)
+		return err
+	})
+	return d, err
+}
+
+func (s *Server) connectOnce(ctx context.Context, l *link, h Head, from position, reader uint32, uuid string) (*dump, error) {
 	login, err := s.account.Login(ctx)
 	if err != nil {
 		return nil, err

@@ -3,10 +3,7 @@ package mysql
 import (
 	"context"
 	"database/sql/driver"
-	"errors"
 	"time"
-
-	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
 // whichServer distinguishes two servers, also if one is a copy of the other. Its answer does not depend on the session's character set.
@@ -48,11 +45,6 @@ func (s *Source) serverNow(ctx context.Context) (string, error) {
 	return s.askOnNewConnection(ctx, whichServer)
 }
 
-const (
-	sessionTriesMax   = 3                     // another call may take the session that was freed
-	sessionEndsWithin = 10 * time.Millisecond // the server counts a closed session until its thread has noticed that
-)
-
 // askOnNewConnection is askOn with a connection that it opens and closes.
 func (s *Source) askOnNewConnection(ctx context.Context, question string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, openingMax)
@@ -64,14 +56,11 @@ func (s *Source) askOnNewConnection(ctx context.Context, question string) (strin
 		return "", ctx.Err()
 	}
 
-	// The pool may hold all sessions that the account may have, and would keep even the idle ones for minutes.
-	conn, err := s.pool.dial.Connect(ctx)
-	for try := 0; try < sessionTriesMax && errors.Is(classify(err), ErrAccountLimit); try++ {
-		if !s.pool.closeOneIdle() || pause.For(ctx, sessionEndsWithin) != nil {
-			break
-		}
+	var conn driver.Conn
+	err := s.LogInAside(ctx, func() (err error) {
 		conn, err = s.pool.dial.Connect(ctx)
-	}
+		return err
+	})
 	if err != nil {
 		return "", err
 	}

@@ -35,8 +35,31 @@ type batches struct {
 
 func newBatches() *batches { return &batches{alone: make(chan struct{}, describedAloneMax)} }
 
+// ForRequest returns the source for the steps of a request, whose descriptions of tables need only be newer than the request. It is not
+// for a caller that must notice a change up to the time of its call.
+func (s *Source) ForRequest() *Source {
+	other := s.withPool(s.pool)
+	other.forRequest = true
+	return other
+}
+
 // describeTable is [Source.describe] for a query about one table. If it has an ORDER BY, that must name columns of its result.
 func (s *Source) describeTable(ctx context.Context, query string, args []any, take func(cell map[string]string)) error {
+	if !s.forRequest {
+		return s.describeNow(ctx, query, args, take)
+	}
+
+	rows, err := coalesce.Once(ctx, fmt.Sprintf("%q %q %q", s.name, query, args), func() (rows resultRows, err error) {
+		err = s.describeNow(ctx, query, args, func(row map[string]string) { rows = append(rows, row) })
+		return rows, err
+	})
+	for _, row := range rows {
+		take(row)
+	}
+	return err
+}
+
+func (s *Source) describeNow(ctx context.Context, query string, args []any, take func(cell map[string]string)) error {
 	rows, err := s.batches.descriptions.Ask(ctx, query, args, func(ctx context.Context, all [][]any) ([]resultRows, error) {
 		return s.describeTables(ctx, query, all)
 	})

@@ -97,15 +97,16 @@ func (s *Source) Inspect(ctx context.Context, spec mapping.Spec) (*Inspection, e
 		found.addFaults(err)
 		return found, nil
 	}
-	server, err := s.batches.servers.Do(ctx, s.database, s.inspectServer)
+	server, err := s.batches.servers.ForRequest(ctx, s.database, s.inspectServer)
 	if err != nil {
 		return nil, err
 	}
 	found.Server, found.PartialRevokes = server.Server, server.PartialRevokes
-	if found.Columns, err = s.ColumnsOf(ctx, spec); err != nil {
+	tables := s.ForRequest()
+	if found.Columns, err = tables.ColumnsOf(ctx, spec); err != nil {
 		return nil, err
 	}
-	for _, look := range []func(context.Context, mapping.Spec, *Inspection) error{s.inspectTable, s.inspectIndexes, s.inspectColumns, s.inspectForeignKeys} {
+	for _, look := range []func(context.Context, mapping.Spec, *Inspection) error{tables.inspectTable, tables.inspectIndexes, tables.inspectColumns, tables.inspectForeignKeys} {
 		if err := look(ctx, spec, found); err != nil {
 			return nil, err
 		}
@@ -193,7 +194,7 @@ func (s *Source) inspectTable(ctx context.Context, spec mapping.Spec, found *Ins
 			}
 		}
 	}
-	return s.describeTable(ctx, "SELECT TABLE_TYPE AS type, IFNULL(ENGINE, '') AS engine FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?", []any{s.database, spec.Table}, func(cell map[string]string) {
+	return s.describeTable(ctx, selectTable, []any{s.database, spec.Table}, func(cell map[string]string) {
 		switch {
 		case cell["type"] != "BASE TABLE":
 			found.add(LevelError, "table", "%q is no table but a %s", spec.Table, strings.ToLower(cell["type"]))
@@ -265,9 +266,10 @@ func (s *Source) inspectColumns(ctx context.Context, spec mapping.Spec, found *I
 			found.add(LevelNote, field, "%q is rendered as a string: if it is meant to be JSON, it lacks the check json_valid(%s)", c.Name, c.Name)
 		}
 	}
-	return s.describeTable(ctx, "SELECT COLUMN_NAME AS name, EXTRA AS extra FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND EXTRA LIKE '%GENERATED%' AND EXTRA NOT LIKE '%DEFAULT_GENERATED%'", []any{s.database, spec.Table},
+	return s.describeTable(ctx, selectColumns, []any{s.database, spec.Table},
 		func(cell map[string]string) {
-			if i, used := byName[cell["name"]]; used {
+			isGenerated := strings.Contains(cell["extra"], "GENERATED") && !strings.Contains(cell["extra"], "DEFAULT_GENERATED")
+			if i, used := byName[cell["name"]]; used && isGenerated {
 				found.add(LevelNote, fmt.Sprintf("columns[%d]", i), "%q is a generated column: it changes with what it is made of", cell["name"])
 			}
 		})
@@ -279,7 +281,7 @@ func (s *Source) inspectForeignKeys(ctx context.Context, spec mapping.Spec, foun
 	if spec.Way == mapping.WayTrigger || spec.Way == mapping.WayBinlog {
 		return nil // the leader follows them
 	}
-	return s.each(ctx, `SELECT CONSTRAINT_NAME AS name, REFERENCED_TABLE_NAME AS parent, UPDATE_RULE AS upd, DELETE_RULE AS del FROM information_schema.REFERENTIAL_CONSTRAINTS
+	return s.describeTable(ctx, `SELECT CONSTRAINT_NAME AS name, REFERENCED_TABLE_NAME AS parent, UPDATE_RULE AS upd, DELETE_RULE AS del FROM information_schema.REFERENTIAL_CONSTRAINTS
 		WHERE CONSTRAINT_SCHEMA = ? AND TABLE_NAME = ?`, []any{s.database, spec.Table}, func(cell map[string]string) {
 		for _, rule := range []string{cell["upd"], cell["del"]} {
 			if rule == "CASCADE" || rule == "SET NULL" {

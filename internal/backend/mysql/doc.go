@@ -69,7 +69,8 @@
 //
 // [Open] does not connect, because a source may be down. Calls fail with [ErrUnreachable], [ErrDenied],
 // [ErrNotPrimary], [ErrTableChanged] or [ErrBatchTooLarge], each wrapping the driver's error where there is one. Only
-// the pool itself retries, before a statement was sent.
+// the pool itself retries, before a statement was sent. If an account has no session left, its pools shrink, and the login is
+// repeated. (TestSessionLimit_PoolsOfAnAccountShareItsSessions)
 //
 // # Limits
 //

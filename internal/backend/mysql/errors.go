@@ -106,7 +106,11 @@ func (s *Source) wrap(ctx context.Context, err error) error {
 		return fmt.Errorf("source %s: %w", s.name, context.Cause(ctx))
 	}
 	err = filtered(err)
-	if sentinel := classify(err); sentinel != nil {
+	sentinel := classify(err)
+	if errors.Is(err, context.DeadlineExceeded) && s.pool.limit.hasRefusedWithin(s.queryTimeout) { // it has waited for a session
+		sentinel = ErrAccountLimit
+	}
+	if sentinel != nil {
 		err = fmt.Errorf("%w: %w", sentinel, err)
 	}
 	if errors.Is(err, ErrNotPrimary) && !errors.Is(err, errNoProof) {

@@ -17,7 +17,7 @@ import (
 // connections, and the reads of all other tables would wait behind them. Therefore a read first asks whether its tables are
 // locked, with a statement that hardly waits. A read does not ask if it is the only one and its table was not locked the last time.
 //
-// Reads by keys are frequent and usually fast. So they do not ask either, but are first tried with a limit of their own that is
+// Reads by keys and other reads of few rows are usually fast. So they do not ask either, but are first tried with a limit that is
 // nearly as short. Only if that does not suffice, they ask and begin again.
 //
 // Most locks are brief, and on MySQL the question may also run out of time because the server is busy. So one of the reads that

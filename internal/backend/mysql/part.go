@@ -58,10 +58,16 @@ type Chunk struct {
 // scans more than limit rows, however few are selected.
 func (s *Source) ReadPart(ctx context.Context, m *mapping.Mapping, part Part, after []string, limit int) (chunk Chunk, err error) {
 	s = s.In(m.Spec().Database)
-	err = s.unlessLocked(ctx, m, func() error {
-		chunk, err = s.readPart(ctx, m, part, after, limit)
+	readFrom := func(source *Source) (err error) {
+		chunk, err = source.readPart(ctx, m, part, after, limit)
 		return err
-	})
+	}
+
+	var try func() error
+	if isShort := limit <= BatchRowsMax && !part.sampled(); isShort {
+		try = func() error { return readFrom(s.impatiently()) }
+	}
+	err = s.tryUnlessLocked(ctx, m, try, func() error { return readFrom(s) })
 	return chunk, err
 }
 
@@ -89,7 +95,7 @@ func (s *Source) readPart(ctx context.Context, m *mapping.Mapping, part Part, af
 		return err
 	}
 	for ; ; limit /= 2 {
-		if err := s.withHints(ctx, m, read); !errors.Is(err, ErrTooSlow) || limit == 1 {
+		if err := s.withHints(ctx, m, read); !errors.Is(err, ErrTooSlow) || limit == 1 || s.impatient {
 			return chunk, err
 		}
 	}

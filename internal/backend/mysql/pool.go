@@ -16,6 +16,7 @@ import (
 type pool struct {
 	db           *sql.DB
 	dial         driver.Connector // for a connection outside the pool, which asks one question and sets no variables
+	limit        *sessionLimit    // of its account
 	idleMax      int
 	reconnecting atomic.Bool
 
@@ -23,13 +24,24 @@ type pool struct {
 	grantWait *time.Timer // ends the short lifetime that awaitGrant has set; nil before the first denial
 }
 
-func newPool(opener *connector, dial driver.Connector, size int) *pool {
+func newPool(opener *connector, dial driver.Connector, size int, limit *sessionLimit) *pool {
 	db := sql.OpenDB(opener)
 	db.SetMaxOpenConns(size)
 	db.SetMaxIdleConns(size)
 	db.SetConnMaxIdleTime(connectionIdleMax)
 	db.SetConnMaxLifetime(connectionLifeMax)
-	return &pool{db: db, dial: dial, idleMax: size}
+
+	p := &pool{db: db, dial: dial, limit: limit, idleMax: size}
+	limit.add(p)
+	return p
+}
+
+// resize sets how many connections the pool may have. Those beyond that are closed when they are idle.
+func (p *pool) resize(size int) {
+	p.db.SetMaxOpenConns(size)
+	if !p.reconnecting.Load() {
+		p.db.SetMaxIdleConns(size)
+	}
 }
 
 // reconnectFor is long enough for the call that found a read-only server to return its connection.

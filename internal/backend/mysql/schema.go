@@ -9,14 +9,19 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
+// Several methods ask each of these queries, so that one response serves all of them within a request.
+const (
+	selectTable   = "SELECT TABLE_TYPE AS type, IFNULL(ENGINE, '') AS engine FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?"
+	selectColumns = `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, IS_NULLABLE AS nullable, COLLATION_NAME AS collation, COLUMN_KEY AS role,
+		EXTRA AS extra, ORDINAL_POSITION AS place FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY place`
+)
+
 // Columns describes a table of the source's database. If the table does not exist, or the account may not see it, the
 // error is [ErrTableChanged].
 func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, error) {
 	var columns []mapping.Column
 	var marked []string
-	err := s.describeTable(ctx, `SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, IS_NULLABLE AS nullable, COLLATION_NAME AS collation, COLUMN_KEY AS role,
-		ORDINAL_POSITION AS place FROM information_schema.COLUMNS
-		WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY place`, []any{s.database, table}, func(cell map[string]string) {
+	err := s.describeTable(ctx, selectColumns, []any{s.database, table}, func(cell map[string]string) {
 		c := mapping.NewColumn(cell["name"], cell["type"], cell["nullable"] == "YES")
 		c.Collation = cell["collation"]
 		if columns = append(columns, c); cell["role"] == "PRI" {
@@ -49,7 +54,11 @@ func (s *Source) Columns(ctx context.Context, table string) ([]mapping.Column, e
 
 // Tables returns the names of the tables that the account may see, in order.
 func (s *Source) Tables(ctx context.Context) (names []string, err error) {
-	names, err = s.batches.tables.Do(ctx, s.database, s.listTables)
+	share := s.batches.tables.Do
+	if s.forRequest {
+		share = s.batches.tables.ForRequest
+	}
+	names, err = share(ctx, s.database, s.listTables)
 	return slices.Clone(names), err
 }
 
@@ -74,8 +83,7 @@ func (s *Source) InnoDBTables(ctx context.Context) (names []mapping.TableName, e
 
 // IsView reports whether a name of [Source.Tables] is that of a view.
 func (s *Source) IsView(ctx context.Context, table string) (view bool, err error) {
-	err = s.describeTable(ctx, "SELECT TABLE_TYPE AS type FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?",
-		[]any{s.database, table}, func(cell map[string]string) { view = cell["type"] == "VIEW" })
+	err = s.describeTable(ctx, selectTable, []any{s.database, table}, func(cell map[string]string) { view = cell["type"] == "VIEW" })
 	return view, err
 }
 

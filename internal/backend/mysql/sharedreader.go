@@ -19,9 +19,9 @@ type SharedReader struct {
 	joining sync.Mutex
 	next    *sharedReading // nil if nobody waits for one
 
-	tableWaits   coalesce.Latest[[]TableWait]
-	lockTimeouts coalesce.Latest[uint64]
-	rowLockWaits coalesce.Latest[map[string][]string]
+	tableWaits   coalesce.Group[[]TableWait]
+	lockTimeouts coalesce.Group[uint64]
+	rowLockWaits coalesce.Group[map[string][]string]
 }
 
 // waitsSharedFor is how long a response about waits serves the other sources of its server.
@@ -111,7 +111,7 @@ func (s *SharedReader) RowLockWaits(ctx context.Context) (map[string][]string, e
 	return s.askLately(ctx, &s.rowLockWaits, s.reader.RowLockWaits)
 }
 
-func (s *SharedReader) askLately[R any](ctx context.Context, latest *coalesce.Latest[R], ask func(context.Context) (R, error)) (R, error) {
+func (s *SharedReader) askLately[R any](ctx context.Context, latest *coalesce.Group[R], ask func(context.Context) (R, error)) (R, error) {
 	return latest.Since(ctx, "", time.Now().Add(-waitsSharedFor), func(ctx context.Context) (R, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()

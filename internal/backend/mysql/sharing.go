@@ -52,13 +52,23 @@ type server struct {
 
 	mu             sync.Mutex
 	pools          []*pool
-	shared         map[string]*pool // by account and purpose
-	sessions       int              // of the shared pools
-	maxConnections int              // of the server; 0 until a session has asked
+	shared         map[string]*pool         // by account and purpose
+	limits         map[string]*sessionLimit // by user name
+	sessions       int                      // of the shared pools
+	maxConnections int                      // of the server; 0 until a session has asked
 }
 
 func newServer() *server {
-	return &server{probes: make(chan struct{}, probesMax), shared: map[string]*pool{}}
+	return &server{probes: make(chan struct{}, probesMax), shared: map[string]*pool{}, limits: map[string]*sessionLimit{}}
+}
+
+func (s *server) limitOf(user string) *sessionLimit {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.limits[user] == nil {
+		s.limits[user] = &sessionLimit{}
+	}
+	return s.limits[user]
 }
 
 // pool returns the shared pool with a key, and calls open if there is none yet. With an empty key it always calls open.

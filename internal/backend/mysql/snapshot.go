@@ -35,7 +35,7 @@ func openSnapshots(cfg Config) (*Source, error) {
 	cfg.ConnectionsMax = SnapshotsMax
 	cfg.Pool = ""
 	cfg.QueryTimeout = max(cfg.QueryTimeout, snapshotReadMax)
-	cfg.Sharing = nil // they stay open while nothing runs on them, so they must not count as busy
+	cfg.staysOpen = true
 	limit := strconv.Itoa(int(SnapshotIdleMax.Seconds()))
 	source, err := openWith(cfg, map[string]string{"wait_timeout": limit, "net_write_timeout": limit})
 	if err == nil {

@@ -45,6 +45,8 @@ type Config struct {
 
 	purpose  string // accounts for different purposes share no connections
 	database string // in place of that of the DSN
+
+	staysOpen bool // its connections are held while nothing runs on them, so they must not count as busy
 }
 
 // Source is one database on one primary. [Source.In] leads to the other databases of its server.
@@ -58,6 +60,7 @@ type Source struct {
 	anyServer    bool
 	primary      bool
 	impatient    bool // see impatiently
+	forRequest   bool // see ForRequest
 	pool         inDatabase
 	server       *server
 	known        *knownIndexes
@@ -105,12 +108,16 @@ func openWith(cfg Config, variables map[string]string) (*Source, error) {
 	own := inDatabase{name: database, setting: cmp.Or(cfg.Setting, "its DSN"), where: "user " + session.User + " at " + session.Addr, isOwn: true}
 	connect = explainer{connect, own.setting, own.where}
 	at := cfg.Sharing.at(session.Addr)
+	limit := at.limitOf(session.User)
+	if cfg.staysOpen {
+		at = newServer()
+	}
 	own.pool = at.pool(key, func() *pool {
-		opener := &connector{Connector: connect, queryTimeout: cfg.QueryTimeout, database: session.DBName, isolation: cfg.isolation()}
+		opener := &connector{Connector: limitedConnector{connect, limit}, queryTimeout: cfg.QueryTimeout, database: session.DBName, isolation: cfg.isolation()}
 		if key != "" {
 			opener.shares = at
 		}
-		return newPool(opener, explainer{probe, own.setting, own.where}, cfg.ConnectionsMax)
+		return newPool(opener, explainer{probe, own.setting, own.where}, cfg.ConnectionsMax, limit)
 	})
 	parsed, _ := ParseAddress(cfg.DSN) // parseDSN has accepted it
 	return &Source{name: cfg.Name, database: database, address: session.Addr, zone: parsed.Zone, queryTimeout: cfg.QueryTimeout,
@@ -161,7 +168,7 @@ func (s *Source) In(database string) *Source {
 func (s *Source) withPool(p inDatabase) *Source {
 	return &Source{name: s.name, database: p.name, address: s.address, queryTimeout: s.queryTimeout,
 		readBytesMax: s.readBytesMax, anyServer: s.anyServer, primary: s.primary, impatient: s.impatient, pool: p, server: s.server,
-		known: s.known, locks: s.locks, batches: s.batches, profile: s.profile, monitor: s.monitor}
+		known: s.known, locks: s.locks, batches: s.batches, profile: s.profile, monitor: s.monitor, forRequest: s.forRequest}
 }
 
 // parseDSN sets everything in the driver that affects how values are printed.

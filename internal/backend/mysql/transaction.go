@@ -123,8 +123,7 @@ func OpenTransactions(cfg Config) (*TransactionReader, error) {
 		cfg.QueryTimeout = transactionsTimeout
 	}
 	cfg.ConnectionsMax = 1
-	sharing := cfg.Sharing
-	cfg.Sharing = nil // its connection stays open while nothing runs on it, so it must not count as busy
+	cfg.staysOpen = true
 	cfg.Pool = ""
 	// The reader keeps its connection between readings, and replaces it after connectionLifeMax.
 	source, err := openWith(cfg, map[string]string{"wait_timeout": strconv.Itoa(2 * int(connectionLifeMax.Seconds()))})
@@ -135,7 +134,7 @@ func OpenTransactions(cfg Config) (*TransactionReader, error) {
 	if err != nil {
 		return nil, errors.Join(err, source.Close())
 	}
-	return &TransactionReader{source: source, aside: aside, turns: &sharing.at(source.address).turns}, nil
+	return &TransactionReader{source: source, aside: aside, turns: &cfg.Sharing.at(source.address).turns}, nil
 }
 
 // Close ends the connection.

@@ -69,6 +69,26 @@ func TestReadRows_BesideOthersDoesNotAskWhetherItsTableIsLocked(t *testing.T) {
 	}
 }
 
+func TestReadChunk_OfFewRowsBesideOthersTakesOneStatement(t *testing.T) {
+	t.Parallel()
+	f := newOrders(t)
+	m := f.compile("orders", []string{"id"}, "paid")
+
+	const tries = 20 // on a busy machine, the short limit of the first attempt may run out
+	var counts []int
+	for len(counts) < tries && !slices.Contains(counts, 1) {
+		source, count := f.counted()
+		read := func() error { _, err := source.ReadChunk(t.Context(), m, nil, 200); return err }
+		count(read) // it lists the indexes
+		source.PretendAnotherRead()
+		counts = append(counts, count(read))
+		_ = source.Close()
+	}
+	if !slices.Contains(counts, 1) {
+		t.Errorf("a read takes %v statements, want 1", counts)
+	}
+}
+
 func TestReadRows_BesideOthersDoesNotWaitForALockWhileAnotherHangs(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -89,6 +109,9 @@ func TestReadRows_BesideOthersDoesNotWaitForALockWhileAnotherHangs(t *testing.T)
 		_, err := f.source.ReadRows(t.Context(), m, [][]string{{"1"}, {"2"}})
 		if !errors.Is(err, mysql.ErrLocked) || mysql.ErrorNumber(err) != 0 { // with a number, the server's own wait has ended
 			t.Errorf("table %s: %v", m.Spec().Table, err)
+		}
+		if _, err := f.source.ReadChunk(t.Context(), m, nil, 200); !errors.Is(err, mysql.ErrLocked) || mysql.ErrorNumber(err) != 0 {
+			t.Errorf("the first rows of table %s: %v", m.Spec().Table, err)
 		}
 	}
 }

@@ -12,6 +12,30 @@ import (
 // absentAtOnce is the number of keys in one EXISTS. It is small, because a single key that exists makes all of them be read.
 const absentAtOnce = 50
 
+// WithoutAbsent returns the keys that may exist. It takes one round trip, and reads no value.
+func (t *Target) WithoutAbsent(ctx context.Context, keys []string) (rest []string, err error) {
+	requests := make([]KeyRequest, len(keys))
+	for i, key := range keys {
+		requests[i] = KeyRequest{Key: key, LikelyAbsent: true}
+	}
+
+	found := make([]mapping.Actual, len(keys))
+	err = t.spread(ctx, len(keys), func(i int) string { return keys[i] }, func(n *node, at []int) error {
+		_, err := t.skipAbsent(ctx, n, requests, at, found)
+		return err
+	})
+	if err != nil {
+		return nil, t.fail(ctx, "read", err)
+	}
+
+	for i, key := range keys {
+		if found[i].Type != mapping.TypeNone {
+			rest = append(rest, key)
+		}
+	}
+	return rest, nil
+}
+
 // skipAbsent answers the requests for groups of keys of which none exists, and returns the others. That takes one command for a
 // group, where a read takes three for each absent key.
 func (t *Target) skipAbsent(ctx context.Context, n *node, requests []KeyRequest, at []int, actuals []mapping.Actual) (rest []int, err error) {

@@ -48,6 +48,7 @@ type Server struct {
 	ClockMillis     int64  // when it was asked
 
 	UsedMemory, MaxMemory int64 // bytes; the second is 0 without a limit
+	EvictedKeys           int64 // since its start
 
 	// StartedEmpty means that it has got no key from a dump, an append-only file or another primary. Redis 6 does not tell.
 	StartedEmpty bool
@@ -69,6 +70,14 @@ type Replica struct {
 
 // Life identifies this life of the server.
 func (s Server) Life() string { return digest(s.RunID, s.ReplID) }
+
+// Evicted returns how many keys the primaries have evicted since their start.
+func (i Identity) Evicted() (keys uint64) {
+	for _, s := range i.Servers {
+		keys += uint64(s.EvictedKeys)
+	}
+	return keys
+}
 
 // identify returns the identity for the servers of a layout. Servers that were not asked are zero.
 func (t *Target) identify(l *layout, servers []Server) Identity {
@@ -197,6 +206,7 @@ func (p selfPortrait) server(addr string) Server {
 		AOF:             fields["aof_enabled"] == "1",
 		UsedMemory:      number("used_memory") - number("mem_not_counted_for_evict"),
 		MaxMemory:       number("maxmemory"),
+		EvictedKeys:     number("evicted_keys"),
 		Offset:          number("master_repl_offset"),
 	}
 	saveFailed := fields["rdb_last_bgsave_status"] == "err" || fields["aof_last_write_status"] == "err"

@@ -1,9 +1,11 @@
 package rediscache
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"strings"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -19,50 +21,48 @@ return may and 1 or 0
 // writesOf has a command without its key for each type. That of a hash is the guard's.
 var writesOf = map[string][]any{mapping.TypeString: {"SET", "v"}, mapping.TypeSet: {"SADD", "v"}, mapping.TypeSortedSet: {"ZADD", "1", "v"}}
 
-// MayWrite returns ErrDenied if the account may not write a key of a mapping and its guard. It changes nothing.
+// writeTrial has the arguments of mayWrite.
+type writeTrial struct {
+	key, guard string
+	command    []any
+}
+
+// MayWrite returns ErrDenied if the account may not write a key of a mapping and its guard. It changes nothing. Concurrent callers share
+// a round trip.
 func (t *Target) MayWrite(ctx context.Context, m *mapping.Mapping, key string) error {
-	const what = "check rights"
-	l, err := t.fleet.layout(ctx)
-	if err != nil {
-		return t.fail(ctx, what, err)
-	}
-	at, err := l.nodeOf(slotOf(key))
-	if err != nil {
-		return t.fail(ctx, what, err)
-	}
-
-	var command []any
+	trial := writeTrial{key: key, guard: m.Guard(key)}
 	if m.NeedsRow() {
-		command = writesOf[m.Spec().Encoding.Type()]
+		trial.command = writesOf[m.Spec().Encoding.Type()]
 	}
 
-	pipe := l.nodes[at].client.Pipeline()
-	pipe.ScriptLoad(ctx, mayWrite.source)
-	may := pipe.EvalSha(ctx, mayWrite.sha, []string{key, m.Guard(key)}, command...)
-	if _, err = pipe.Exec(ctx); err == nil && may.Val() != int64(1) {
-		err = fmt.Errorf("%w: it lacks a command that deliveries use", ErrDenied)
-	}
-	if err != nil {
-		return t.fail(ctx, what, err)
+	refusal, err := t.writeTrials.Ask(ctx, "", trial, t.tryWrites)
+	if err := cmp.Or(err, refusal); err != nil {
+		return t.fail(ctx, "check rights", err)
 	}
 	return nil
 }
 
-// Evicted returns how many keys the primaries have evicted since their start.
-func (t *Target) Evicted(ctx context.Context) (keys uint64, err error) {
-	l, err := t.fleet.layout(ctx)
-	if err != nil {
-		return 0, t.fail(ctx, "count evictions", err)
-	}
-	for _, n := range l.nodes {
-		stats, err := n.client.Info(ctx, "stats").Result()
-		if err != nil {
-			return 0, t.fail(ctx, "count evictions", err)
+// tryWrites returns an error for each trial, which is nil if the account may write.
+func (t *Target) tryWrites(ctx context.Context, trials []writeTrial) ([]error, error) {
+	refusals := make([]error, len(trials))
+	err := t.spread(ctx, len(trials), func(i int) string { return trials[i].key }, func(n *node, at []int) error {
+		pipe := n.client.Pipeline()
+		loaded := pipe.ScriptLoad(ctx, mayWrite.source)
+		replies := map[int]*redis.Cmd{}
+		for _, i := range at {
+			replies[i] = pipe.EvalSha(ctx, mayWrite.sha, []string{trials[i].key, trials[i].guard}, trials[i].command...)
 		}
-		var own uint64
-		_, stats, _ = strings.Cut(stats, "\nevicted_keys:")
-		_, _ = fmt.Sscan(stats, &own) // 0 if the server does not say
-		keys += own
-	}
-	return keys, nil
+		if _, err := pipe.Exec(ctx); err != nil && !isReply(err) {
+			return err
+		}
+
+		for i, may := range replies {
+			refusals[i] = cmp.Or(loaded.Err(), may.Err())
+			if refusals[i] == nil && may.Val() != int64(1) {
+				refusals[i] = fmt.Errorf("%w: it lacks a command that deliveries use", ErrDenied)
+			}
+		}
+		return nil
+	})
+	return refusals, err
 }

@@ -16,6 +16,7 @@ const (
 // and at a distance nearly all of that time goes into round trips.
 type stride struct {
 	mayGrow  bool
+	skims    bool // the keys that match are only compared by name, so a long response does no harm
 	quickest time.Duration
 	isLong   bool
 }
@@ -30,5 +31,6 @@ func (s *stride) keys() uint64 {
 // note takes the result of a call. The stride is long only while few keys match, so that the responses stay as small as usual.
 func (s *stride) note(took time.Duration, matched int) {
 	s.quickest = min(cmp.Or(s.quickest, took), took)
-	s.isLong = s.mayGrow && s.quickest >= distantCallMin && uint64(matched)*strideFactor <= s.keys()
+	hasFewMatches := uint64(matched)*strideFactor <= s.keys()
+	s.isLong = s.mayGrow && s.quickest >= distantCallMin && (hasFewMatches || s.skims)
 }

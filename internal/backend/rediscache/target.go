@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/quiescehq/quiesce/internal/util/coalesce"
 )
 
 // Target is one Redis: a server, a primary with sentinels, or a cluster. Its methods may be called from any goroutine.
@@ -25,6 +27,8 @@ type Target struct {
 	hasNoTouch atomic.Bool            // according to the last Identity
 	kept       chan *part             // see keep
 	identified atomic.Pointer[string] // the run id of the first server in the last Identity
+
+	writeTrials coalesce.Batcher[writeTrial, error]
 }
 
 // Open checks the configuration. It does not connect, because a node must start even if its Redis is down. It disables

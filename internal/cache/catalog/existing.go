@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
@@ -18,17 +17,16 @@ import (
 )
 
 const (
-	existingKeysMax = 100         // that a scan collects; the keys of as many first rows are tried too
-	existingScanMax = time.Second // for which Redis is scanned
-
-	existingAtOnce = 10 // values that are in memory together
+	existingKeysMax = 100 // that a scan collects; the keys of as many first rows are tried too
+	existingAtOnce  = 10  // values that are in memory together
 )
 
 // existing reads some of the keys that Redis has already and that a mapping would write or remove, and describes them in
-// the setup. Keys that Quiesce has written do not count.
-func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mapping, source shard.Rows, setup *api.MappingSetup) error {
+// the setup. Keys that Quiesce has written do not count there. hasNoKeys means that Redis has no key of the mapping at all.
+func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mapping, source shard.Rows,
+	setup *api.MappingSetup,
+) (hasNoKeys bool, err error) {
 	spec := rule.Spec()
-	target := m.servers.Targets[spec.Target]
 	ours := m.predecessorsOf(name, rule)
 	if !rule.NeedsRow() { // its readers may have stored the same form since
 		ours = slices.DeleteFunc(ours, func(p predecessor) bool { return p.id != "" })
@@ -38,7 +36,7 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 	for _, p := range ours {
 		samePatterns := slices.Equal(p.Spec().KeyPatterns(), spec.KeyPatterns())
 		if samePatterns && p.isStillCurrent(rule) {
-			return nil
+			return false, nil
 		}
 		setup.OtherType = setup.OtherType || p.changesType(rule)
 		if p.id != "" && p.Spec().OwnsPrefix {
@@ -47,16 +45,37 @@ func (m Mappings) existing(ctx context.Context, name string, rule *mapping.Mappi
 		}
 	}
 
-	keys, err := scanSome(ctx, rule, target, explaining, setup)
+	scanned, err := m.scanSome(ctx, keySearch{rule: rule, explaining: explaining})
 	setup.ScanDenied = rediscache.LacksRight(err)
 	if err != nil && !setup.ScanDenied {
-		return err
-	}
-	if setup.PrefixUnused && len(keys) == 0 { // the scan has seen every key, so the table need not be read
-		return nil
+		return false, err
 	}
 
-	if keys, err = withFirstRows(ctx, rule, source, keys); err != nil {
+	setup.PrefixKey = scanned.foreignKey
+	setup.PrefixUnused = scanned.isComplete && scanned.foreignKey == ""
+	if setup.PrefixUnused && len(scanned.keys) == 0 { // the scan has seen every key, so the table need not be read
+		return true, nil
+	}
+
+	keys, err := withFirstRows(ctx, rule, source, scanned.keys)
+	if err != nil {
+		return false, err
+	}
+	return false, m.describeKeys(ctx, rule, source, keys, ours, setup)
+}
+
+// describeKeys notes in the setup what those of some keys hold that exist, and that no predecessor has written.
+func (m Mappings) describeKeys(ctx context.Context, rule *mapping.Mapping, source shard.Rows, keys []string, ours []predecessor,
+	setup *api.MappingSetup,
+) error {
+	leave, err := m.enterTarget(ctx, rule.Spec().Target)
+	if err != nil {
+		return err
+	}
+	defer leave()
+
+	target := m.servers.Targets[rule.Spec().Target]
+	if keys, err = target.WithoutAbsent(ctx, keys); err != nil {
 		return err
 	}
 	for _, p := range ours {
@@ -117,40 +136,6 @@ func (m Mappings) writersOf(target string) (rules []*mapping.Mapping) {
 		}
 	}
 	return rules
-}
-
-// scanSome returns keys that a mapping would write or remove, from a short scan. It notes in the setup whether anybody but
-// the present mappings uses keys of that form.
-func scanSome(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, present []*mapping.Mapping,
-	setup *api.MappingSetup,
-) (keys []string, err error) {
-	scanner := rediscache.Scanner{Target: target, Strides: true}
-	defer scanner.Close()
-	unexplained := func(key string) bool {
-		return !mapping.ReservedForGuards(key) && !slices.ContainsFunc(present, func(p *mapping.Mapping) bool { return parses(p, key) })
-	}
-
-	patterns, complete := rule.Spec().KeyPatterns(), true
-	for _, pattern := range patterns {
-		end, enough := time.Now().Add(existingScanMax/time.Duration(len(patterns))), len(keys)+existingKeysMax/len(patterns)
-		scanner.Pattern = pattern
-		scanner.Cursor = 0
-		err := scanner.Run(ctx, func(batch rediscache.Scanned) bool {
-			if at := slices.IndexFunc(batch.Keys, unexplained); at >= 0 && setup.PrefixKey == "" {
-				setup.PrefixKey = text.Clip(batch.Keys[at], fsm.ErrorBytesMax)
-			}
-			matching := slices.DeleteFunc(batch.Keys, func(key string) bool { return !parses(rule, key) })
-			keys = append(keys, matching[:min(len(matching), enough-len(keys))]...)
-			return len(keys) < enough && time.Now().Before(end)
-		})
-		if err != nil {
-			return keys, err
-		}
-		complete = complete && scanner.Cursor == 0
-	}
-
-	setup.PrefixUnused = complete && setup.PrefixKey == ""
-	return keys, nil
 }
 
 func examineExisting(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target *rediscache.Target, keys []string, into *sample) error {

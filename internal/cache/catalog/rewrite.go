@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -44,9 +43,9 @@ func (m Mappings) SampleRewrites(ctx context.Context, name string, raw []byte, h
 	}
 
 	// If keys expire or readers fill them, only a few rows may have one. Without the right to scan, the first rows must do.
-	keys, _ := scanSome(ctx, rule, target, nil, &api.MappingSetup{})
+	scanned, _ := m.scanSome(ctx, keySearch{rule: rule})
 	var tuples [][]string
-	for _, key := range keys[:min(len(keys), rewritesMax)] {
+	for _, key := range scanned.keys[:min(len(scanned.keys), rewritesMax)] {
 		tuple, _ := rule.Parse(key) // the scan returns only keys that fit
 		tuples = append(tuples, tuple)
 	}

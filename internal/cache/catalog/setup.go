@@ -33,7 +33,9 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	}
 
 	if spec.Way == mapping.WayTrigger {
-		obstacle, err := m.relayObstacle(ctx, spec.Source)
+		obstacle, err := m.looks.relays.ForRequest(ctx, spec.Source, func(ctx context.Context) (string, error) {
+			return m.relayObstacle(ctx, spec.Source)
+		})
 		if err != nil {
 			obstacle = "the outbox account of source " + spec.Source + " cannot be used: " + PublicReason(err)
 		}
@@ -47,14 +49,8 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 		out.NoOutboxTable = outbox != nil && outbox.LacksTable(ctx)
 	}
 
-	leave, err := m.enterTarget(ctx, spec.Target)
-	if err != nil {
-		return nil, edgeError(err)
-	}
-	defer leave()
-
 	key := rule.Key(slices.Repeat([]string{"0"}, len(rule.KeyColumns())))
-	id, err := target.Identity(ctx)
+	id, err := m.targetIdentity(ctx, spec.Target)
 	if err == nil {
 		err = target.CheckKind(id)
 	}
@@ -62,7 +58,7 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 		err = target.MayWrite(ctx, rule, key)
 	}
 	if err == nil {
-		err = target.CheckScripts(ctx)
+		err = m.checkScripts(ctx, spec.Target)
 	}
 	switch {
 	case rediscache.LacksRight(err):
@@ -76,12 +72,12 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	if headroom, limited := id.Room(); limited {
 		out.FreeBytes = new(uint64(headroom) * uint64(len(id.Servers)))
 	}
-	out.Evicted, _ = target.Evicted(ctx) // an error is among the obstacles
+	out.Evicted = id.Evicted()
 	if err != nil {
 		return out, nil
 	}
 
-	err = m.existing(ctx, name, rule, source, out)
+	hasNoKeys, err := m.existing(ctx, name, rule, source, out)
 	onlyRemoves := errors.Is(err, rediscache.ErrDenied) && !rule.NeedsRow() // such an account overwrites nothing
 	if err != nil && !onlyRemoves {
 		out.Obstacles = append(out.Obstacles, "the keys that Redis has already cannot be examined: "+PublicReason(err))
@@ -89,7 +85,7 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	if err != nil || spec.Mode != mapping.WriteThrough {
 		return out, nil
 	}
-	return out, edgeError(measure(ctx, rule, source, target, out))
+	return out, edgeError(m.measure(ctx, rule, source, hasNoKeys, out))
 }
 
 // relayObstacle returns why rows of the outbox table would not reach the cluster, or "".
@@ -109,7 +105,7 @@ func (m Mappings) relayObstacle(ctx context.Context, source string) (string, err
 }
 
 // measure estimates the memory that a fill adds, from the first rows.
-func measure(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target *rediscache.Target, out *api.MappingSetup) error {
+func (m Mappings) measure(ctx context.Context, rule *mapping.Mapping, source shard.Rows, hasNoKeys bool, out *api.MappingSetup) error {
 	chunk, err := source.ReadPart(ctx, rule, mysql.Part{}, nil, sizeSampleRows)
 	if err != nil || len(chunk.Rows) == 0 {
 		return err
@@ -133,15 +129,28 @@ func measure(ctx context.Context, rule *mapping.Mapping, source shard.Rows, targ
 		}
 	}
 
-	held, err := target.Read(ctx, requests)
+	var held []mapping.Actual
+	if !hasNoKeys {
+		held, _ = m.readValues(ctx, rule.Spec().Target, requests) // after a failure, all keys count as new
+	}
+
 	bytes := 0
 	for i, size := range sizes {
-		if err != nil || held[i].Type == mapping.TypeNone {
+		if held == nil || held[i].Type == mapping.TypeNone {
 			bytes += size
 		}
 	}
 	out.Bytes = uint64(bytes) * out.Rows / uint64(len(chunk.Rows))
 	return nil
+}
+
+func (m Mappings) readValues(ctx context.Context, target string, requests []rediscache.KeyRequest) ([]mapping.Actual, error) {
+	leave, err := m.enterTarget(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	return m.servers.Targets[target].Read(ctx, requests)
 }
 
 // memoryOf returns what a key and its guard take, with an eighth for the allocator's rounding.

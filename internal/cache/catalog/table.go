@@ -42,7 +42,7 @@ func (m Mappings) TableFor(ctx context.Context, spec mapping.Spec, name mapping.
 func (m Mappings) describe(ctx context.Context, source string, name mapping.TableName) (out api.Table, err error) {
 	out.Database = name.Database
 	out.Name = name.Table
-	s := m.servers.Sources[source].In(name.Database)
+	s := m.servers.Sources[source].In(name.Database).ForRequest()
 	if out.View, err = s.IsView(ctx, out.Name); err != nil {
 		return out, edgeError(err)
 	}
@@ -87,7 +87,7 @@ func (m Mappings) locate(ctx context.Context, source string, name mapping.TableN
 		if err := m.checkDatabase(source, reading.Database); err != nil {
 			return name, err
 		}
-		all, err := s.In(reading.Database).Tables(ctx)
+		all, err := s.In(reading.Database).ForRequest().Tables(ctx)
 		if err != nil {
 			return name, edgeError(err)
 		}

@@ -79,9 +79,9 @@ type TableChecks struct {
 	storage map[string]storageReading // by source
 
 	// The checks of one round share what concerns a whole source.
-	accountFaults coalesce.Latest[string]
-	triggerLists  coalesce.Latest[mysql.TriggerList]
-	storages      coalesce.Latest[mysql.Storage]
+	accountFaults coalesce.Group[string]
+	triggerLists  coalesce.Group[mysql.TriggerList]
+	storages      coalesce.Group[mysql.Storage]
 
 	ddlLooks map[string]*ddlLooks // by source with an outbox account; mu guards their fields
 

@@ -19,6 +19,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/util/coalesce"
 )
 
 const (
@@ -44,6 +45,8 @@ type Keeper struct {
 
 	views     sync.Map // target -> *view, once this term has looked at it
 	takeOvers sync.Map // cache -> time.Time of the request
+
+	registers coalesce.Group[register] // by target, for Rivals
 }
 
 // view is the result of the last look at one target. It does not change.
@@ -114,7 +117,9 @@ func (k *Keeper) Rival(m fsm.Mapping) (rival health.Claim, unseen bool) {
 // Rivals reads the claims with which a new or changed cache would conflict. It returns none if the account may not read them.
 func (k *Keeper) Rivals(ctx context.Context, name string, rule *mapping.Mapping) (rivals []Other, err error) {
 	spec := rule.Spec()
-	read, err := readRegister(ctx, k.Targets[spec.Target], register{})
+	read, err := k.registers.ForRequest(ctx, spec.Target, func(ctx context.Context) (register, error) {
+		return readRegister(ctx, k.Targets[spec.Target], register{})
+	})
 	if errors.Is(err, rediscache.ErrDenied) {
 		return nil, nil
 	}

@@ -17,6 +17,9 @@
 // fields. Meanwhile a key of any other type is replaced, so the plan first samples the keys, and asks for --overwrite if one
 // is not Quiesce's.
 //
+// A plan uses no fact that is older than its request. It shares the looks that began later with other requests, which is how the
+// caches of a file come to need one look at each server: see package coalesce.
+//
 // Planning only reads, and starts no goroutine. Messages name the flags of quiesce cache add, because the fields of a
 // request have the same names.
 //

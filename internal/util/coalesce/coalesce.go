@@ -4,13 +4,13 @@
 // would not be true with a cache or with singleflight. A caller that is alone sends its request at once. Those that arrive meanwhile
 // form the next batch, and the first of them sends it.
 //
-// [Once] is for the steps of a single request instead, which need no fresher response than an earlier step has got. [Latest] is for
-// the checks of one round.
+// Some callers need only a response from after an earlier moment: the checks of one round ([Group.Since]), and the steps of a request to
+// a node ([WithRequest]).
 package coalesce
 
 import (
+	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -18,16 +18,17 @@ import (
 )
 
 const (
-	// BatchMax is the largest number of callers that share a request.
+	// BatchMax is the usual limit on the callers that share a request.
 	BatchMax = 32
 
-	// A batch waits only so long for the request before it, which may hang. That of a Group usually takes several round trips.
 	batchWaitMax = 50 * time.Millisecond
-	groupWaitMax = 300 * time.Millisecond
 )
 
 // Batcher combines questions of type Q, whose responses have type R. The zero value is ready for use.
 type Batcher[Q, R any] struct {
+	Size    int           // of a full batch; 0 means BatchMax
+	WaitMax time.Duration // for the request before a batch, which may hang; 0 means the time of about one round trip
+
 	mu     sync.Mutex
 	newest map[string]*batch[Q, R] // by kind, until it is done
 }
@@ -47,16 +48,12 @@ type batch[Q, R any] struct {
 type Send[Q, R any] func(ctx context.Context, questions []Q) ([]R, error)
 
 // Ask returns the response to a question. All callers with the same kind must pass equivalent functions.
-func (b *Batcher[Q, R]) Ask(ctx context.Context, kind string, question Q, send Send[Q, R]) (R, error) {
-	return b.ask(ctx, kind, question, send, batchWaitMax)
-}
-
-func (b *Batcher[Q, R]) ask(ctx context.Context, kind string, question Q, send Send[Q, R], waitMax time.Duration) (response R, err error) {
+func (b *Batcher[Q, R]) Ask(ctx context.Context, kind string, question Q, send Send[Q, R]) (response R, err error) {
 	for {
 		own, earlier, place := b.join(kind, question)
 		isSender := place == 0
 		if isSender {
-			earlier.await(ctx, waitMax)
+			earlier.await(ctx, cmp.Or(b.WaitMax, batchWaitMax))
 			b.send(ctx, kind, own, send)
 		} else {
 			select {
@@ -85,7 +82,7 @@ func (b *Batcher[Q, R]) join(kind string, question Q) (own, earlier *batch[Q, R]
 	}
 
 	own = b.newest[kind]
-	if own == nil || own.isSent || len(own.questions) == BatchMax {
+	if own == nil || own.isSent || len(own.questions) == cmp.Or(b.Size, BatchMax) {
 		earlier = own
 		own = &batch[Q, R]{done: make(chan struct{}), isAbandoned: true}
 		b.newest[kind] = own
@@ -130,18 +127,6 @@ func (b *Batcher[Q, R]) finish(kind string, own *batch[Q, R]) {
 		delete(b.newest, kind)
 	}
 	close(own.done)
-}
-
-// Group is a [Batcher] for callers who all ask the same. They get the same response, and must not change it.
-type Group[R any] struct{ batcher Batcher[struct{}, R] }
-
-// Do returns the result of a call of ask, or of the equivalent function of another caller with the same kind.
-func (g *Group[R]) Do(ctx context.Context, kind string, ask func(context.Context) (R, error)) (R, error) {
-	send := func(ctx context.Context, callers []struct{}) ([]R, error) {
-		response, err := ask(ctx)
-		return slices.Repeat([]R{response}, len(callers)), err
-	}
-	return g.batcher.ask(ctx, kind, struct{}{}, send, groupWaitMax)
 }
 
 // ForEach calls f with each item, in at most limit goroutines, and returns when all calls have.

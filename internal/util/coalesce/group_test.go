@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-func TestLatest_SharesOnlyAResponseFromAfterTheMoment(t *testing.T) {
+func TestGroupSince_SharesOnlyAResponseFromAfterTheMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var latest Latest[int64]
+		var group Group[int64]
 		var requests atomic.Int64
 		ask := func(context.Context) (int64, error) {
 			time.Sleep(roundTrip)
@@ -23,7 +23,7 @@ func TestLatest_SharesOnlyAResponseFromAfterTheMoment(t *testing.T) {
 			began := time.Now()
 			time.Sleep(time.Millisecond)
 			ForEach(make([]int, 300), BatchMax, func(int) {
-				if got, err := latest.Since(t.Context(), "", began, ask); got != round+1 || err != nil {
+				if got, err := group.Since(t.Context(), "", began, ask); got != round+1 || err != nil {
 					t.Errorf("round %d got the response %d, %v, want its own", round+1, got, err)
 				}
 			})
@@ -31,14 +31,14 @@ func TestLatest_SharesOnlyAResponseFromAfterTheMoment(t *testing.T) {
 	})
 }
 
-func TestLatest_KeepsNoErrorAndOutlivesASenderThatGivesUp(t *testing.T) {
+func TestGroupSince_KeepsNoErrorAndOutlivesASenderThatGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var latest Latest[string]
+		var group Group[string]
 		began := time.Now()
 		time.Sleep(time.Millisecond)
 
 		errLocked := errors.New("locked")
-		if _, err := latest.Since(t.Context(), "", began, func(context.Context) (string, error) { return "", errLocked }); !errors.Is(err, errLocked) {
+		if _, err := group.Since(t.Context(), "", began, func(context.Context) (string, error) { return "", errLocked }); !errors.Is(err, errLocked) {
 			t.Errorf("got %v, want the server's error", err)
 		}
 
@@ -47,7 +47,7 @@ func TestLatest_KeepsNoErrorAndOutlivesASenderThatGivesUp(t *testing.T) {
 		impatient.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			_, err := latest.Since(ctx, "", began, func(ctx context.Context) (string, error) {
+			_, err := group.Since(ctx, "", began, func(ctx context.Context) (string, error) {
 				<-ctx.Done()
 				return "", ctx.Err()
 			})
@@ -57,7 +57,7 @@ func TestLatest_KeepsNoErrorAndOutlivesASenderThatGivesUp(t *testing.T) {
 		})
 		synctest.Wait()
 
-		got, err := latest.Since(t.Context(), "", began, func(context.Context) (string, error) { return "response", nil })
+		got, err := group.Since(t.Context(), "", began, func(context.Context) (string, error) { return "response", nil })
 		if got != "response" || err != nil {
 			t.Errorf("got %q, %v, want the response", got, err)
 		}
