@@ -281,7 +281,7 @@ func (k *keyPhase) judgePart(ctx context.Context, part *keyPart, keys []string) 
 			continue
 		}
 		part.counts.Matched++
-		tuple, ok := k.mapping.Parse(key)
+		tuple, ok := k.mapping.ParseInAnyCase(key)
 		if !ok {
 			part.counts.Foreign++
 			continue

@@ -62,20 +62,84 @@ func (m *Mapping) PlainTuple(tuple []string) []string {
 	return plain
 }
 
-// MayBeOtherSpelling reports whether a key can be one for which [Mapping.IsOtherSpelling] is true. A key in lower case without accents cannot.
+// isHex reports whether a template writes one of its parts in hexadecimal digits, whose case MySQL ignores.
+func (m *Mapping) isHex(t *template, i int) bool {
+	class := m.keyColumns[t.parts[i]].class
+	return class == keyUUID || (class == keyBinary && t.spellings[i].name != spellText)
+}
+
+func (m *Mapping) hasHex(t *template) bool {
+	for i := range t.parts {
+		if m.isHex(t, i) {
+			return true
+		}
+	}
+	return false
+}
+
+// HasOtherSpellings reports whether an application can find a row of an adopted cache by a key that no change of that row invalidates.
+func (m *Mapping) HasOtherSpellings() bool {
+	hasHex := slices.ContainsFunc(m.templates, func(t template) bool { return m.hasHex(&t) })
+	return m.spec.Mode == Invalidate && (m.spec.Fold == FoldBoth || hasHex)
+}
+
+// MatchesInAnyCase is [Mapping.Matches], but also reads an adopted key whose UUID or hexadecimal digits have another case than in its
+// template. The tuple of such a key does not render to it.
+func (m *Mapping) MatchesInAnyCase(key string) []Match {
+	if all := m.matchesByHex(key); all != nil {
+		return all
+	}
+	return m.Matches(key)
+}
+
+// ParseInAnyCase extends [Mapping.Parse] in the same way.
+func (m *Mapping) ParseInAnyCase(key string) (tuple []string, ok bool) {
+	if all := m.matchesByHex(key); all != nil {
+		return all[0].Tuple, true
+	}
+	return m.Parse(key)
+}
+
+// matchesByHex returns the ways to read a key that fits an adopted template only if the case of hexadecimal digits is ignored.
+func (m *Mapping) matchesByHex(key string) (all []Match) {
+	for i := range m.templates {
+		t := &m.templates[i]
+		if m.spec.Mode != Invalidate || t.open || !m.hasHex(t) {
+			continue
+		}
+
+		s := splitter{mapping: m, template: t, key: key, anyCase: true}
+		s.read()
+		for _, tuple := range s.tuples {
+			all = append(all, Match{Tuple: tuple, Template: t.declared})
+		}
+	}
+
+	if all == nil {
+		return nil
+	}
+	if _, exact := m.match(key); exact != nil {
+		return nil
+	}
+	return all
+}
+
+// MayBeOtherSpelling reports whether a key can be one for which [Mapping.IsOtherSpelling] is true. A key cannot if its texts are in
+// lower case without accents, and its digits have the case of its template.
 func (m *Mapping) MayBeOtherSpelling(key string) bool {
 	isNotPlain := func(match Match) bool { return m.PlainTuple(match.Tuple) != nil }
-	return m.spec.Fold == FoldBoth && slices.ContainsFunc(m.Matches(key), isNotPlain)
+	hasOtherText := m.spec.Fold == FoldBoth && slices.ContainsFunc(m.Matches(key), isNotPlain)
+	return hasOtherText || m.matchesByHex(key) != nil
 }
 
 // IsOtherSpelling reports whether a key names a row, by its tuple, in a spelling that no change of that row invalidates. For example,
 // the server finds the row ann for user:ANN.
 func (m *Mapping) IsOtherSpelling(key string, row []string) bool {
-	if m.spec.Fold != FoldBoth || slices.Contains(m.DeliveredKeys(row), key) {
+	if !m.HasOtherSpellings() || slices.Contains(m.DeliveredKeys(row), key) {
 		return false
 	}
 
-	return slices.ContainsFunc(m.Matches(key), func(match Match) bool {
+	return slices.ContainsFunc(m.MatchesInAnyCase(key), func(match Match) bool {
 		for i, part := range match.Tuple {
 			isAlike := m.keyColumns[i].anyCase && plainSpelling(part) == plainSpelling(row[i])
 			if part != NoValue && part != row[i] && !isAlike {

@@ -110,3 +110,33 @@ func TestUsableRowKey_KeepsTheKeysThatDoWithoutAnUnusableColumn(t *testing.T) {
 		}
 	}
 }
+
+func TestSpelling_DigitsInAnotherCaseSpellTheirRow(t *testing.T) {
+	const (
+		lower, upper = "1026baba-6ccd-780c-9564-5b8c656024db", "1026BABA-6CCD-780C-9564-5B8C656024DB"
+		digits       = "1026baba6ccd780c95645b8c656024db"
+	)
+	for _, c := range []struct {
+		columnType, templates, key, row string
+		want                            bool
+	}{
+		{"uuid", "u:{v}", "u:" + upper, lower, true},
+		{"binary(16)", "u:{v:uuid}", "u:" + upper, digits, true},
+		{"binary(16)", "u:{v:UUID}", "u:" + lower, digits, true},
+		{"binary(16)", "u:{v}", "u:" + strings.ToUpper(digits), digits, true},
+
+		{"uuid", "u:{v}", "u:" + lower, lower, false},
+		{"uuid", "u:{v}", "U:" + upper, lower, false},
+		{"binary(16)", "u:{v:uuid} u:{v:UUID}", "u:" + upper, digits, false},
+		{"varbinary(8)", "u:{v:text}", "u:AB", "6162", false},
+	} {
+		m, err := adopted(c.columnType, strings.Fields(c.templates)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		may, is := m.MayBeOtherSpelling(c.key), m.IsOtherSpelling(c.key, []string{c.row})
+		if may != c.want || is != c.want {
+			t.Errorf("%s under %s may be another spelling: %v, and is one: %v; want %v", c.key, c.templates, may, is, c.want)
+		}
+	}
+}

@@ -14,6 +14,7 @@ type splitter struct {
 	mapping  *Mapping
 	template *template
 	key      string
+	anyCase  bool // hexadecimal digits may have another case than the template gives them
 
 	tuples [][]string // with the shortest texts first
 	tries  int
@@ -21,21 +22,28 @@ type splitter struct {
 
 // split returns the tuples of a key by one template. complete is false if there were too many ways to try them all.
 func (m *Mapping) split(t *template, key string) (tuples [][]string, complete bool) {
-	rest, fits := strings.CutPrefix(key, t.literals[0])
-	if !fits {
-		return nil, true
-	}
-
 	s := splitter{mapping: m, template: t, key: key}
-	s.readPart(0, rest, slices.Repeat([]string{NoValue}, len(m.keyColumns)))
+	s.read()
 	return s.tuples, s.tries < splitsMax
+}
+
+func (s *splitter) read() {
+	if rest, fits := strings.CutPrefix(s.key, s.template.literals[0]); fits {
+		s.readPart(0, rest, slices.Repeat([]string{NoValue}, len(s.mapping.keyColumns)))
+	}
+}
+
+// rendersKey reports whether a tuple has the key.
+func (s *splitter) rendersKey(tuple []string) bool {
+	rendered := s.template.render(tuple)
+	return rendered == s.key || (s.anyCase && strings.EqualFold(rendered, s.key))
 }
 
 // readPart tries each end of one part, and goes on with the next part. tuple has the earlier parts.
 func (s *splitter) readPart(i int, rest string, tuple []string) {
 	t := s.template
 	if i == len(t.parts) {
-		if rest == "" && s.mapping.CheckTuple(tuple) == nil && t.render(tuple) == s.key {
+		if rest == "" && s.mapping.CheckTuple(tuple) == nil && s.rendersKey(tuple) {
 			s.tuples = append(s.tuples, slices.Clone(tuple))
 		}
 		return
@@ -49,6 +57,9 @@ func (s *splitter) readPart(i int, rest string, tuple []string) {
 			part = unescape(part, literal)
 		}
 		part = t.spellings[i].read(part)
+		if s.anyCase && s.mapping.isHex(t, i) {
+			part = strings.ToLower(part)
+		}
 
 		if after, fits := strings.CutPrefix(rest[end:], literal); fits && part != NoValue {
 			tuple[t.parts[i]] = part

@@ -217,7 +217,14 @@ func (w *wiring) openReconciler() (err error) {
 // their key templates match keys in Redis.
 func (w *wiring) openCacheAside() {
 	w.repeats = repeat.New(w.log, w.servers.horizons, w.delivery.RemoveAgain, w.logger)
-	w.scout = adopt.NewScout(w.log, w.servers.shards, w.servers.targets, w.compiled)
+	w.scout = adopt.NewScout(adopt.ScoutParts{
+		Log:      w.log,
+		Rows:     w.servers.shards,
+		Targets:  w.servers.targets,
+		Mappings: w.compiled,
+		Holds:    w.claims.Holds,
+		Deleted:  w.delivery.NoteUnlistedWrite,
+	})
 }
 
 func (w *wiring) openFailover() (err error) {

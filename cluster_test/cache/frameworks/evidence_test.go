@@ -1,7 +1,6 @@
 package frameworks
 
 import (
-	"errors"
 	"fmt"
 	"runtime"
 	"strings"
@@ -249,56 +248,4 @@ func TestAdopt_UnreadableKeysAreInDoubtUntilTheyExpireOrAreRepaired(t *testing.T
 	w.await("quiesce cache status accepted --check", 0)
 	w.awaitGone("accepted:1")
 	w.wantKept("declined:1")
-}
-
-func TestAdopt_KeyInAnotherCaseIsInvalidatedAndHoldsUpBarriers(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	w := newWorld(t, 1, false)
-	harmless := []string{"slug:Lamp-1", "slug:lamp-2", "slug:LAMP-3", "slug:NOBODY"}
-	for _, key := range harmless {
-		w.set(key, pickle(1))
-	}
-	w.want("quiesce cache adopt products --target cache --key 'slug:{slug}' --keep slug:LAMP-3", 0, "!another case")
-	w.awaitBarrier("products", nil)
-
-	// The scan that meets this key has also met the harmless ones, and twice.
-	w.set("slug:LAMP-7", pickle(7))
-	w.awaitGone("slug:LAMP-7")
-	w.wantKept(harmless...)
-	harness.Eventually(t, harness.ReadyWithin, "the finding", func() error {
-		w.set("slug:LAMP-7", pickle(7))
-		if w.barrier("products") {
-			return errors.New("the barrier is true")
-		}
-		return w.Run(t, "quiesce cache status products").Check(0, "unknown", "slug:LAMP-7", "--accept-spellings")
-	})
-
-	// The application is corrected.
-	w.awaitBarrier("products", nil)
-	w.wantKept(harmless...)
-
-	w.set("slug:LAMP-7", pickle(7))
-	w.await("quiesce cache status products", 0, "--accept-spellings")
-	w.want("quiesce cache add products --accept-spellings && quiesce export", 0, "accept_spellings: true")
-	w.set("slug:LAMP-8", pickle(8))
-	w.awaitBarrier("products", nil)
-	w.wantKept("slug:LAMP-8")
-}
-
-func TestAdopt_KeyInAnotherCaseTakesNoKeptKeyWithIt(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	w := newWorld(t, 1, false)
-	drafts := []string{"draft:LAMP-7", "draft:lamp-7"}
-	for _, key := range append(drafts, "slug:LAMP-7") {
-		w.set(key, pickle(7))
-	}
-	w.want("quiesce cache adopt products --target cache --key 'slug:{slug}' --key 'draft:{slug}' --keep 'draft:*'", 0)
-	w.await("quiesce cache status products", 0, "--accept-spellings")
-
-	// A true barrier follows any event that the scan has caused.
-	w.want("quiesce cache add products --accept-spellings", 0)
-	w.awaitBarrier("products", nil)
-	w.wantKept(drafts...)
 }

@@ -15,6 +15,9 @@ type lookup struct {
 	columns []int
 	values  [][]string          // of these columns, for each tuple
 	asked   map[string][]string // the tuples that have no row yet, by these values
+
+	// inexact has the tuples with capitals or accents that have no row of that very spelling yet, by their encoded values.
+	inexact map[string][]string
 }
 
 // lookupsOf groups tuples by the columns that find their rows. The tuple of the whole table always has a row, which has no
@@ -31,13 +34,17 @@ func lookupsOf(m *mapping.Mapping, tuples [][]string, found map[string]*mapping.
 		at := slices.IndexFunc(all, func(l *lookup) bool { return slices.Equal(l.columns, columns) })
 		if at < 0 {
 			at = len(all)
-			all = append(all, &lookup{columns: columns, asked: map[string][]string{}})
+			all = append(all, &lookup{columns: columns, asked: map[string][]string{}, inexact: map[string][]string{}})
 		}
 
 		l := all[at]
 		name := m.LookupKey(columns, tuple)
 		l.asked[name] = append(l.asked[name], key)
 		l.values = append(l.values, pick(tuple, columns))
+		if m.Loose() && m.PlainTuple(tuple) != nil {
+			spelled := mapping.EncodeKey(pick(tuple, columns))
+			l.inexact[spelled] = append(l.inexact[spelled], key)
+		}
 	}
 	return all
 }
@@ -54,6 +61,15 @@ func (l *lookup) take(m *mapping.Mapping, row mapping.Row, found map[string]*map
 		}
 	}
 	delete(l.asked, name)
+
+	// Without a unique index, both Ann and ANN may be rows. Each of them replaces the other for the tuple that has its spelling.
+	if len(l.inexact) > 0 && !row.Excluded {
+		spelled := mapping.EncodeKey(pick(row.Key, l.columns))
+		for _, key := range l.inexact[spelled] {
+			found[key] = &row
+		}
+		delete(l.inexact, spelled)
+	}
 
 	// The row Café also answers for cafe, unless a row has that very spelling.
 	if plain := m.PlainTuple(row.Key); plain != nil && m.Loose() {
@@ -82,8 +98,9 @@ func (s *Source) readLookup(ctx context.Context, m *mapping.Mapping, l *lookup, 
 		whole, err = s.read(ctx, s.pool, m, statement, func(row mapping.Row) { l.take(m, row, found) })
 		return err
 	})
+	lacksRows := len(l.asked) > 0 || (len(l.inexact) > 0 && len(l.values) > 1)
 	switch {
-	case errors.Is(err, ErrTooSlow) && len(l.values) > 1, err == nil && !whole && len(l.asked) > 0:
+	case errors.Is(err, ErrTooSlow) && len(l.values) > 1, err == nil && !whole && lacksRows:
 		return fmt.Errorf("source %s: %w: %d keys have too many rows", s.name, ErrBatchTooLarge, len(l.values))
 	case err != nil:
 		return s.blame(ctx, m, err)

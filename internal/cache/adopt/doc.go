@@ -1,4 +1,4 @@
-// Package adopt looks at the keys in which an application caches a table. It writes nothing to Redis or MySQL.
+// Package adopt looks at the keys in which an application caches a table. It writes no value to Redis, and nothing to MySQL.
 //
 // # Purpose
 //
@@ -15,7 +15,7 @@
 //
 // The [Scout] is a task of the leader. It looks for a key of each template that readers fill, because a misspelled template
 // would otherwise look like a cache that is in step. It and Examine count the keys for and against a template (tally.go). It also
-// finds out when the keys from before an adoption have expired (oldkeys.go), and enqueues events for keys in another case (othercase.go).
+// finds out when the keys from before an adoption have expired (oldkeys.go), and deletes keys in another case (othercase.go).
 //
 // # Invariants
 //
@@ -30,5 +30,5 @@
 //
 // # Not here
 //
-// The mapping that results (cacheplan), and the removal of keys (outbox, repeat, querycache).
+// The mapping that results (cacheplan), and the removal of a changed row's keys (outbox, repeat, querycache).
 package adopt

@@ -53,7 +53,7 @@ func (s *Scout) scanExpiries(ctx context.Context, target *rediscache.Target, m f
 		*x = expiryScan{due: time.Now().Add(rescoutEvery)}
 	case ended:
 		// If this is not logged, the next scan tries again.
-		_, _ = leader.Propose(ctx, s.log, proposeWithin, observe.OldKeysExpire(m, uint64(x.longestMs)))
+		_, _ = leader.Propose(ctx, s.Log, proposeWithin, observe.OldKeysExpire(m, uint64(x.longestMs)))
 		*x = expiryScan{due: time.Now().Add(expiryRetryAfter)}
 	default:
 		x.cursor = cursor
@@ -67,11 +67,11 @@ func (s *Scout) withoutOtherData(ctx context.Context, target *rediscache.Target,
 ) (_ []string, err error) {
 	spec := rule.Spec()
 	kept := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !spec.Keeps(key) })
-	if len(kept) == 0 || s.rows.Servers[spec.Source] == nil {
+	if len(kept) == 0 || s.Rows.Servers[spec.Source] == nil {
 		return keys, nil
 	}
 	if x.finder == nil {
-		if x.finder, err = NewOrphanFinder(ctx, s.rows, target, rule); err != nil {
+		if x.finder, err = NewOrphanFinder(ctx, s.Rows, target, rule); err != nil {
 			return nil, err
 		}
 	}

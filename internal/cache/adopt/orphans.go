@@ -106,9 +106,12 @@ func (f *OrphanFinder) Add(ctx context.Context, keys []string) error {
 			return err
 		}
 
-		misspelled = slices.DeleteFunc(misspelled, f.rule.Spec().Keeps)
-		f.OtherSpellings += uint64(len(misspelled))
-		orphans = slices.DeleteFunc(orphans, func(key string) bool { return slices.Contains(misspelled, key) })
+		fates, err := f.fatesOf(ctx, misspelled)
+		if err != nil {
+			return err
+		}
+		f.OtherSpellings += uint64(len(fates))
+		orphans = slices.DeleteFunc(orphans, func(key string) bool { return fates[key] != orphan.Ignore })
 		if err := f.classify(ctx, orphans); err != nil {
 			return err
 		}
@@ -121,14 +124,13 @@ func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans, 
 	var fitting []string
 	var tuples [][]string
 	for _, key := range keys {
-		switch at := f.rule.TemplateOf(key); {
-		case at < 0:
-		case !f.searchable[at]:
+		switch matches := f.rule.MatchesInAnyCase(key); {
+		case len(matches) == 0:
+		case !f.searchable[matches[0].Template]:
 			f.Partial = true
 		default:
-			tuple, _ := f.rule.Parse(key)
 			fitting = append(fitting, key)
-			tuples = append(tuples, tuple)
+			tuples = append(tuples, matches[0].Tuple)
 		}
 	}
 	if len(tuples) == 0 {
@@ -190,10 +192,33 @@ func (f *OrphanFinder) finderOf(ctx context.Context, other Cache) (finder *Orpha
 	return f.ofOthers[other.Name], err
 }
 
+// fatesOf returns the fates of some keys that spell a row in another way. It leaves out the keys that do not count.
+func (f *OrphanFinder) fatesOf(ctx context.Context, misspelled []string) (map[string]orphan.Fate, error) {
+	values, err := f.read(ctx, misspelled)
+	fates := map[string]orphan.Fate{}
+	for i, value := range values {
+		if fate := orphan.FateOfSpelling(f.rule, misspelled[i], value); fate != orphan.Ignore {
+			fates[misspelled[i]] = fate
+		}
+	}
+	return fates, err
+}
+
 func (f *OrphanFinder) classify(ctx context.Context, keys []string) error {
+	values, err := f.read(ctx, keys)
+	for i, value := range values {
+		if value.Type != mapping.TypeNone {
+			f.Groups.Add(orphan.Classify(f.rule, keys[i], value), f.rule.ShowKey(keys[i]))
+		}
+	}
+	return err
+}
+
+// read returns the values of some keys with their expiries.
+func (f *OrphanFinder) read(ctx context.Context, keys []string) ([]mapping.Actual, error) {
 	values, err := peek(ctx, f.target, keys)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	for i, value := range values {
@@ -201,14 +226,10 @@ func (f *OrphanFinder) classify(ctx context.Context, keys []string) error {
 		if sizeOf(value) == 0 && value.Type == f.rule.Spec().Encoding.Type() {
 			whole, err := f.target.Read(ctx, []rediscache.KeyRequest{{Key: keys[i], Type: value.Type}})
 			if err != nil {
-				return &TargetError{err}
+				return nil, &TargetError{err}
 			}
-			value = whole[0]
-		}
-
-		if value.Type != mapping.TypeNone {
-			f.Groups.Add(orphan.Classify(f.rule, keys[i], value), f.rule.ShowKey(keys[i]))
+			values[i] = whole[0]
 		}
 	}
-	return nil
+	return values, nil
 }

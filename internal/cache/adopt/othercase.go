@@ -2,19 +2,21 @@ package adopt
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cluster/leader"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
 
 // An application may cache user:ANN as a visitor has typed it, because MySQL finds the row ann for it. No change of that row names the
-// key. So the Scout keeps scanning the keys of a cache whose columns ignore case, and looks up those that are not in lower case. It has
-// such a key invalidated, and reports it until a whole scan has met none.
+// key. So the Scout keeps scanning the keys of a cache whose columns ignore case, and looks up those that are not in lower case. It
+// reports such a key, and deletes it if [orphan.FateOfSpelling] allows that.
 //
 // A key is only reported at the next look. Until then, it may just be the former key of a row whose case has changed.
 
@@ -23,7 +25,6 @@ const (
 	caseRestMin     = 6 * time.Second
 	caseRestIfClean = 30 * time.Second // after a whole scan without a finding
 	caseRestFactor  = 10               // a rest lasts at least this many times as long as the look before it
-	caseReportedFor = time.Minute      // at least, because the application will probably store such a key again
 )
 
 // caseScan is the progress of that scan.
@@ -31,27 +32,24 @@ type caseScan struct {
 	due      time.Time
 	cursor   uint64
 	finder   *OrphanFinder // nil until a key has to be looked up
-	suspects []string      // of the last look
-
-	example   string // the key that is reported, or ""
-	metAt     time.Time
-	metInScan bool
+	suspects []string      // the keys that the last look has found and not deleted
+	hasMet   bool          // this scan has found such a key
 }
 
-// misspelling holds the misspelled key that the Scout has found for one version of a mapping's record.
+// misspelling holds the last finding for one version of a mapping's record.
 type misspelling struct {
 	index uint64
-	key   string
+	spot.Spelling
 }
 
-// OtherSpelling returns a key that Redis has had lately, and whose spelling no change of its row invalidates. It returns "" if there was none.
-func (s *Scout) OtherSpelling(m fsm.Mapping) string {
+// OtherSpelling returns the last key that was found in a spelling that no change of its row invalidates, or the zero value.
+func (s *Scout) OtherSpelling(m fsm.Mapping) spot.Spelling {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if known := s.misspelled[m.Name]; known.index == m.Index {
-		return known.key
+		return known.Spelling
 	}
-	return ""
+	return spot.Spelling{}
 }
 
 // scanCases takes one look.
@@ -68,93 +66,110 @@ func (s *Scout) scanCases(ctx context.Context, target *rediscache.Target, m fsm.
 	if err != nil { // the deliveries report a server that does not answer
 		return
 	}
-	found, err := s.misspelledAmong(ctx, target, m, rule, x, slices.Concat(x.suspects, candidates))
-	if err != nil {
+	if err := s.judgeCases(ctx, target, m, rule, x, candidates); err != nil {
 		x.finder = nil
 		return
 	}
 
-	var confirmed, suspects []string
-	for _, key := range found {
-		if slices.Contains(x.suspects, key) {
-			confirmed = append(confirmed, key)
-		} else if len(suspects) < OrphanBatchMax {
-			suspects = append(suspects, key)
-		}
-	}
-	x.suspects = suspects
 	x.cursor = cursor
-	x.conclude(confirmed, ended)
-	if ended {
-		x.finder = nil // the table may have grown too large for a lookup without an index
-	}
-	if ended && x.example == "" && len(suspects) == 0 {
+	if ended && !x.hasMet {
 		rest = caseRestIfClean
 	}
-
-	s.mu.Lock()
-	s.misspelled[m.Name] = misspelling{index: m.Index, key: x.example}
-	s.mu.Unlock()
-	s.invalidate(ctx, m, rule, confirmed)
+	if ended {
+		x.hasMet = false
+		x.finder = nil // the table may have grown too large for a lookup without an index
+	}
 }
 
-// conclude decides which key is reported after a look.
-func (x *caseScan) conclude(confirmed []string, hasEnded bool) {
-	if len(confirmed) > 0 {
-		x.example = confirmed[0]
-		x.metAt = time.Now()
+// judgeCases looks up the suspects and some further keys. It reports the suspects that are still misspelled, and deletes those that it may.
+func (s *Scout) judgeCases(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, x *caseScan,
+	candidates []string,
+) error {
+	finding := spot.Spelling{FoundAt: s.Log.Now()}
+	fates, err := s.misspelledAmong(ctx, target, m, rule, x, slices.Concat(x.suspects, candidates))
+	if err != nil {
+		return err
 	}
-	x.metInScan = x.metInScan || len(confirmed)+len(x.suspects) > 0
-	if !hasEnded {
-		return
+	x.hasMet = x.hasMet || len(fates) > 0
+
+	var fresh, due, left []string
+	for _, key := range slices.Sorted(maps.Keys(fates)) {
+		switch {
+		case !slices.Contains(x.suspects, key):
+			fresh = append(fresh, key)
+		case fates[key] == orphan.Delete:
+			due = append(due, key)
+		default:
+			left = append(left, key)
+		}
 	}
 
-	if !x.metInScan && time.Since(x.metAt) > tempo.Of(caseReportedFor) {
-		x.example = ""
+	// A key that stays is the better example, because it needs a person.
+	if confirmed := slices.Concat(left, due); len(confirmed) > 0 {
+		finding.Key, finding.IsPermanent = confirmed[0], len(left) > 0
+		s.mu.Lock()
+		s.misspelled[m.Name] = misspelling{index: m.Index, Spelling: finding}
+		s.mu.Unlock()
 	}
-	x.metInScan = false
+
+	// A key that stays is found again by each look, however long the scan takes to return to it.
+	if !s.deleteKeys(ctx, target, m, due) {
+		left = append(left, due...)
+	}
+	x.suspects = append(fresh, left[:min(len(left), OrphanBatchMax)]...)
+	return nil
 }
 
-// misspelledAmong returns those of some keys that exist, and spell a row in another way.
+// misspelledAmong returns the fates of those keys that spell a row in another way, and count.
 func (s *Scout) misspelledAmong(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, x *caseScan,
 	keys []string,
-) (found []string, err error) {
+) (_ map[string]orphan.Fate, err error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
 	if x.finder == nil {
-		if x.finder, err = NewOrphanFinder(ctx, s.rows, target, rule); err != nil {
+		if x.finder, err = NewOrphanFinder(ctx, s.Rows, target, rule); err != nil {
 			return nil, err
 		}
 	}
 	x.finder.Others = slices.DeleteFunc(s.cachesOf(m.Target), func(c Cache) bool { return c.Name == m.Name })
 	clear(x.finder.ofOthers) // those caches may have changed
 
+	var found []string
 	slices.Sort(keys)
 	for batch := range slices.Chunk(slices.Compact(keys), OrphanBatchMax) {
 		_, misspelled, err := x.finder.withoutRow(ctx, batch)
 		if err != nil {
 			return nil, err
 		}
-		found = append(found, slices.DeleteFunc(misspelled, rule.Spec().Keeps)...)
+		found = append(found, misspelled...)
 	}
-	return keysWhose(ctx, target, found, func(value mapping.Actual) bool { return isRemovable(rule, value) })
+	return x.finder.fatesOf(ctx, found)
 }
 
-// invalidate enqueues an event for each key, as if a row had its spelling. So pauses and claims hold as for any change. An event also
-// removes the keys of the other templates. If one of them is under keep, the key is only reported.
-func (s *Scout) invalidate(ctx context.Context, m fsm.Mapping, rule *mapping.Mapping, keys []string) {
-	var rows []fsm.RowRef
-	for _, key := range keys {
-		if tuple, _ := rule.Parse(key); !slices.ContainsFunc(rule.DeliveredKeys(tuple), rule.Spec().Keeps) {
-			rows = append(rows, fsm.RowRef{Mapping: m.Name, PK: rule.EventKey(tuple)})
-		}
-	}
-	if len(rows) == 0 {
-		return
+// deleteKeys deletes keys by their names, and reports whether it has. An event would name a row, and so would take the keys of the
+// other templates along. Pauses and claims hold as for an event.
+func (s *Scout) deleteKeys(ctx context.Context, target *rediscache.Target, m fsm.Mapping, keys []string) bool {
+	if len(keys) == 0 {
+		return true
 	}
 
-	events := fsm.EventsOf(rows)
-	events.Drop = true
-	_, _ = leader.Propose(ctx, s.log, proposeWithin, events) // after a failure, the next scan meets the keys again
+	mayDelete := false
+	s.Log.View(func(state *fsm.State) {
+		now, exists := state.Mapping(m.Name) // a new version may keep these keys
+		mayDelete = exists && now.Index == m.Index && !s.Holds(now) && !state.Paused(now)
+	})
+	if !mayDelete {
+		return false
+	}
+
+	sweep, err := target.BeginSweep(ctx)
+	if err != nil {
+		return false
+	}
+	defer sweep.Close()
+
+	_, err = sweep.Unlink(ctx, keys)
+	s.Deleted(m.Target)
+	return err == nil
 }

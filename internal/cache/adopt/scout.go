@@ -29,12 +29,22 @@ const (
 	proposeWithin = 10 * time.Second
 )
 
+// ScoutParts has the dependencies of a Scout. All are required.
+type ScoutParts struct {
+	Log      leader.Log
+	Rows     *shard.Reader
+	Targets  map[string]*rediscache.Target
+	Mappings *mapping.Cache
+
+	// Holds reports whether a cache must leave its keys alone for now. It is called within Log.View.
+	Holds func(fsm.Mapping) bool
+	// Deleted is called after keys of a target were deleted without an event.
+	Deleted func(target string)
+}
+
 // Scout looks for a key of each template that readers fill. Its methods may be called from any goroutine, also within Log.View.
 type Scout struct {
-	log      leader.Log
-	rows     *shard.Reader
-	targets  map[string]*rediscache.Target
-	compiled *mapping.Cache
+	ScoutParts
 
 	mu      sync.Mutex
 	found   map[string]sighting      // by mapping
@@ -56,8 +66,8 @@ func placeOf(spec mapping.Spec, template string) templateIn {
 }
 
 // NewScout returns a task, and starts nothing.
-func NewScout(log leader.Log, rows *shard.Reader, targets map[string]*rediscache.Target, compiled *mapping.Cache) *Scout {
-	return &Scout{log: log, rows: rows, targets: targets, compiled: compiled, found: map[string]sighting{},
+func NewScout(parts ScoutParts) *Scout {
+	return &Scout{ScoutParts: parts, found: map[string]sighting{},
 		spelled: map[string]spellings{}, planned: map[templateIn]time.Time{}, misspelled: map[string]misspelling{}}
 }
 
@@ -94,7 +104,7 @@ func (s *Scout) Name() string { return "scout" }
 // Run scans the targets until ctx ends, and then returns nil.
 func (s *Scout) Run(ctx context.Context) error {
 	var running sync.WaitGroup
-	for name, target := range s.targets {
+	for name, target := range s.Targets {
 		running.Go(func() {
 			var scans map[string]*keyScans
 			for pause.For(ctx, scoutEvery) == nil {
@@ -127,7 +137,7 @@ type keyScans struct {
 // scanAdopted goes on with the scans that are due in a target, and returns their progress by mapping.
 func (s *Scout) scanAdopted(ctx context.Context, name string, target *rediscache.Target, former map[string]*keyScans) map[string]*keyScans {
 	var records []fsm.Mapping
-	s.log.View(func(state *fsm.State) {
+	s.Log.View(func(state *fsm.State) {
 		state.Mappings("", func(m fsm.Mapping) bool {
 			if m.Target == name && m.Changed == "" && !m.IsBeingRemoved() {
 				records = append(records, m)
@@ -141,7 +151,7 @@ func (s *Scout) scanAdopted(ctx context.Context, name string, target *rediscache
 		x := former[m.Name]
 		if x == nil || x.index != m.Index {
 			x = &keyScans{index: m.Index}
-			rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
+			rule, err := s.Mappings.Compile(m.Name, m.Revision, m.Spec, m.Columns)
 			if err == nil && !rule.NeedsRow() && len(rule.Spec().Templates()) > 0 {
 				x.rule = rule
 			}
@@ -155,7 +165,7 @@ func (s *Scout) scanAdopted(ctx context.Context, name string, target *rediscache
 			s.scanExpiries(ctx, target, m, x.rule, &x.expiries)
 		}
 		spec := x.rule.Spec()
-		seeksCases := spec.Fold == mapping.FoldBoth && !spec.AcceptSpellings && s.rows.Servers[spec.Source] != nil
+		seeksCases := x.rule.HasOtherSpellings() && !spec.AcceptSpellings && s.Rows.Servers[spec.Source] != nil
 		if seeksCases && time.Now().After(x.cases.due) {
 			s.scanCases(ctx, target, m, x.rule, &x.cases)
 		}
@@ -165,7 +175,7 @@ func (s *Scout) scanAdopted(ctx context.Context, name string, target *rediscache
 
 // due returns the mappings of a target that need a scan, and forgets those that are gone.
 func (s *Scout) due(target string) (due []fsm.Mapping) {
-	s.log.View(func(state *fsm.State) {
+	s.Log.View(func(state *fsm.State) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for name, known := range s.found {
@@ -194,7 +204,7 @@ func (s *Scout) look(ctx context.Context, target *rediscache.Target, m fsm.Mappi
 	s.mu.Unlock()
 	known.inactive = m.Inactive
 	known.revision, known.due = m.Revision, time.Now().Add(rescoutEvery)
-	if rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns); err == nil && rule.Spec().ReadersFill() {
+	if rule, err := s.Mappings.Compile(m.Name, m.Revision, m.Spec, m.Columns); err == nil && rule.Spec().ReadersFill() {
 		known = s.search(ctx, target, m, rule, known)
 	}
 	s.mu.Lock()
@@ -249,7 +259,7 @@ func (s *Scout) search(ctx context.Context, target *rediscache.Target, m fsm.Map
 func (s *Scout) surveyAdvice(name string, spec mapping.Spec) string {
 	if spec.Sharded {
 		var alike [][]fsm.Shard
-		s.log.View(func(state *fsm.State) { alike = shard.ByShape(state.Shards(name)) })
+		s.Log.View(func(state *fsm.State) { alike = shard.ByShape(state.Shards(name)) })
 		if len(alike) == 0 {
 			return ""
 		}
@@ -262,7 +272,7 @@ func (s *Scout) surveyAdvice(name string, spec mapping.Spec) string {
 // scanSlice continues the search for the keys of the templates, and reports whether it is finished.
 func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, known *sighting) (finished bool, err error) {
 	spec := rule.Spec()
-	if s.rows.Servers[spec.Source] == nil {
+	if s.Rows.Servers[spec.Source] == nil {
 		return false, errors.New("the source is not configured")
 	}
 
@@ -271,7 +281,7 @@ func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *
 		return true, err
 	}
 
-	t, err := tableOf(ctx, s.rows, rule)
+	t, err := tableOf(ctx, s.Rows, rule)
 	if err != nil {
 		return false, err
 	}
@@ -292,9 +302,9 @@ func (s *Scout) scanSlice(ctx context.Context, target *rediscache.Target, rule *
 }
 
 func (s *Scout) cachesOf(target string) (caches []Cache) {
-	s.log.View(func(state *fsm.State) {
+	s.Log.View(func(state *fsm.State) {
 		state.Mappings("", func(m fsm.Mapping) bool {
-			rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
+			rule, err := s.Mappings.Compile(m.Name, m.Revision, m.Spec, m.Columns)
 			if err == nil && m.Target == target {
 				caches = append(caches, Cache{Name: m.Name, Rule: rule})
 			}
@@ -306,7 +316,7 @@ func (s *Scout) cachesOf(target string) (caches []Cache) {
 
 func (s *Scout) record(ctx context.Context, m fsm.Mapping, matched bool) bool {
 	observed := observe.TemplatesMatched(m, matched)
-	results, err := leader.Propose(ctx, s.log, proposeWithin, observed)
+	results, err := leader.Propose(ctx, s.Log, proposeWithin, observed)
 	return err == nil && !results[0].Refused()
 }
 

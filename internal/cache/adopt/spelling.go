@@ -41,7 +41,7 @@ type spellings struct {
 // lookAtSpellings goes on with the scans of the mappings of a target. Only one goroutine calls it for a target.
 func (s *Scout) lookAtSpellings(ctx context.Context, name string, target *rediscache.Target) {
 	var records []fsm.Mapping
-	s.log.View(func(state *fsm.State) {
+	s.Log.View(func(state *fsm.State) {
 		state.Mappings("", func(m fsm.Mapping) bool {
 			if m.Target == name && m.Sharded() && m.Captured != "" {
 				records = append(records, m)
@@ -76,11 +76,11 @@ func (s *Scout) scanSpellings(ctx context.Context, target *rediscache.Target, m 
 	known.shards = m.ShardsIndex
 	known.due = began.Add(rescoutEvery)
 
-	rule, err := s.compiled.Compile(m.Name, m.Revision, m.Spec, m.Columns)
+	rule, err := s.Mappings.Compile(m.Name, m.Revision, m.Spec, m.Columns)
 	if err != nil || rule.NeedsRow() || rule.ShardPart() < 0 {
 		return known
 	}
-	known.matters, err = s.rows.Servers.KeepLowerCase(ctx, rule.Spec())
+	known.matters, err = s.Rows.Servers.KeepLowerCase(ctx, rule.Spec())
 	if err == nil && !known.matters {
 		return known
 	}
@@ -135,7 +135,7 @@ func (x *spellings) note(rule *mapping.Mapping, keys []string, found map[string]
 
 func (s *Scout) shardsByLabel(name string, spec mapping.Spec) map[string][]fsm.Shard {
 	var all []fsm.Shard
-	s.log.View(func(state *fsm.State) { all = state.Shards(name) })
+	s.Log.View(func(state *fsm.State) { all = state.Shards(name) })
 	byLabel := map[string][]fsm.Shard{}
 	for _, x := range all {
 		label, _ := spec.ShardOf(x.Source, shard.NameOf(x))
@@ -157,7 +157,7 @@ func (s *Scout) logSpellings(ctx context.Context, m fsm.Mapping, byLabel map[str
 	}
 
 	for some := range slices.Chunk(spelled, fsm.ShardChangesMax) {
-		if _, err := leader.Propose(ctx, s.log, proposeWithin, fsm.ObserveShards{Mapping: m.Name, Revision: m.Revision, Spelled: some}); err != nil {
+		if _, err := leader.Propose(ctx, s.Log, proposeWithin, fsm.ObserveShards{Mapping: m.Name, Revision: m.Revision, Spelled: some}); err != nil {
 			return err
 		}
 	}

@@ -31,7 +31,7 @@ func existing(keys []string, values []mapping.Actual) (found []Orphan) {
 func (c *Comparer) OrphansAmong(ctx context.Context, keys []string) (found []Orphan, err error) {
 	var candidates []*Suspect
 	for _, key := range keys {
-		if tuple, fits := c.Mapping.Parse(key); fits {
+		if tuple, fits := c.Mapping.ParseInAnyCase(key); fits {
 			candidates = append(candidates, &Suspect{Key: key, Tuple: tuple, Ref: c.Ref(tuple)})
 		}
 	}

@@ -114,7 +114,7 @@ func (c *Comparer) Reread(ctx context.Context, suspects []*Suspect) ([]*Reading,
 			r.Result, err = c.compareWithoutRow(s.Tuple, keys[i][:1], own[:1])
 			r.Siblings = existing(keys[i][1:], own[1:])
 			mayBeStale := r.Fate == orphan.Ask || (r.Fate == orphan.Report && c.valuesChanged)
-			if mayBeStale && c.spellsRow(s.Key, r.Row) { // so it is a cache
+			if mayBeStale && c.cachesRow(s.Key, own[0], r.Row) {
 				r.markForDeletion()
 			}
 		case r.Row == nil:
@@ -292,12 +292,15 @@ func (c *Comparer) IsOrphan(key string, row *mapping.Row) bool {
 	return !c.Mapping.NeedsRow() && (row.Key == nil || !slices.Contains(c.Mapping.Keys(row.Key), key))
 }
 
-// spellsRow reports whether a key names a row, although with another case or without its accents.
-func (c *Comparer) spellsRow(key string, row *mapping.Row) bool {
+// cachesRow reports whether a key counts as a cached copy of a row, although it names it in another case or without its accents.
+func (c *Comparer) cachesRow(key string, value mapping.Actual, row *mapping.Row) bool {
 	if IsMissing(row) || row.Key == nil {
 		return false
 	}
-	return slices.Contains(c.Mapping.DeliveredKeys(row.Key), key) || c.Mapping.IsOtherSpelling(key, row.Key)
+	if c.Mapping.IsOtherSpelling(key, row.Key) {
+		return orphan.FateOfSpelling(c.Mapping, key, value) == orphan.Delete
+	}
+	return slices.Contains(c.Mapping.DeliveredKeys(row.Key), key)
 }
 
 // HasChange reports whether a change of the row is known that has brought its keys up to date, or will do so.

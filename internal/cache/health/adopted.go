@@ -11,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
+	"github.com/quiescehq/quiesce/internal/util/tempo"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -35,19 +36,49 @@ func (f *Facts) inactive() *finding {
 	return unknown(api.CacheTableChanged, why+". Correct or remove that part in the cache's file and apply it, or change the table back", "quiesce export")
 }
 
+// spellingReportedFor is how long a key in another spelling counts, because the application will probably store such a key again.
+const spellingReportedFor = time.Minute
+
+// hasOtherSpelling reports whether such a key was found lately, and no repair has examined all keys since.
+func (f *Facts) hasOtherSpelling() bool {
+	found := f.OtherSpelling
+	if found.Key == "" || f.since(min(found.FoundAt, f.NowMs)) > tempo.Of(spellingReportedFor) {
+		return false
+	}
+
+	last := f.Mapping.Compared
+	if last == nil || last.FinishedAt <= found.FoundAt {
+		return true
+	}
+	p, _ := f.State.Reconciliation(last.Reconciliation)
+	return p.Mode != fsm.ReconciliationInvalidate || !p.Orphans
+}
+
 // otherSpelling returns that the application stores keys which no change invalidates. Only a person can accept that, so it has no command.
 func (f *Facts) otherSpelling() *finding {
-	if f.OtherSpelling == "" {
+	if !f.hasOtherSpelling() {
 		return nil
 	}
 
 	why := "Redis has had keys that spell their rows in another case than MySQL does. No change invalidates such a key, so it is stale " +
-		"until a scan meets it. Let your application build its keys in lower case. To accept the risk instead, run " +
-		f.addCommand() + " --accept-spellings"
+		"until a scan meets it. Let your application build its keys in lower case. This state ends a minute after the last such key, " +
+		"or with " + f.repairCommand()
+	if f.OtherSpelling.IsPermanent {
+		why = "Redis has a key without an expiry that spells a row in another case than MySQL does. No change invalidates it, and " +
+			"Quiesce does not delete it unasked. If it is a cached row, run " + f.repairCommand() + ", and approve its deletion. " +
+			"If it is other data, name it with " + f.addCommand() + " --keep"
+	}
+
+	why += ". To accept the risk instead, run " + f.addCommand() + " --accept-spellings"
 	if f.Mapping.File != "" {
 		why += ", and set accept_spellings: true in your YAML file"
 	}
-	return unknown(api.CacheOtherSpelling, why, "")
+
+	found := unknown(api.CacheOtherSpelling, why, "")
+	if f.Unfinished.Mode == fsm.ReconciliationInvalidate {
+		return f.withReconciliation(found)
+	}
+	return found
 }
 
 // oldKeys returns that keys from before the adoption may be stale. Barriers pass, because they cover the changes since then.

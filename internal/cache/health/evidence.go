@@ -36,8 +36,8 @@ func (f *Facts) evidence() api.Cache {
 
 	if example := f.Spots.Example; example != nil {
 		out.Example = &api.WrongKey{Key: f.shownKey(example.Key), Class: example.Class}
-	} else if f.OtherSpelling != "" {
-		out.Example = &api.WrongKey{Key: f.maskedKey(f.OtherSpelling), Class: classSpelling}
+	} else if f.hasOtherSpelling() {
+		out.Example = &api.WrongKey{Key: f.maskedKey(f.OtherSpelling.Key), Class: classSpelling}
 	}
 	if f.unkeyedNote() != "" {
 		out.UncachedRow = f.describeRow(f.unkeyed.Columns, f.unkeyed.Values)

@@ -34,15 +34,15 @@ type Facts struct {
 	LacksAccount   string // which account of its way the leader lacks although other nodes have it, if any
 	Warning        string // see api.Cache
 	Denied         Denied
-	ConfigFile     string      // the path of this node's configuration, if it has one
-	MayEvict       bool        // changes add keys to the target even if it is full
-	Unmatched      Advice      // a key template of which Redis has had no key
-	FenceFault     Advice      // why the probes of its source's fences fail
-	TemplateNote   string      // what speaks against a template that counts as seen
-	OtherSpelling  string      // a key that Redis has had lately, and that no change of its row invalidates
-	PrefixNote     string      // see Parts
-	HeldBack       string      // see Parts
-	Found          *spot.Found // only while a spot check reports new differences
+	ConfigFile     string        // the path of this node's configuration, if it has one
+	MayEvict       bool          // changes add keys to the target even if it is full
+	Unmatched      Advice        // a key template of which Redis has had no key
+	FenceFault     Advice        // why the probes of its source's fences fail
+	TemplateNote   string        // what speaks against a template that counts as seen
+	OtherSpelling  spot.Spelling // the last such key that this leader has found
+	PrefixNote     string        // see Parts
+	HeldBack       string        // see Parts
+	Found          *spot.Found   // only while a spot check reports new differences
 
 	SourceIncident, TargetIncident *api.Incident // nil while the server works
 	OutboxIncident                 *api.Incident // nil while the outbox tables work, or if the cache does not use them

@@ -430,7 +430,22 @@ var stories = []struct {
 		s.showAfter(30 * time.Second)
 	}},
 	{"transactions cannot be seen", func(s *story) { s.put(adopted); s.blind.Store(true) }},
-	{"keys spell their rows in another case", func(s *story) { s.put(adopted); s.misspelled = "user:ANN" }},
+	{"keys spell their rows in another case", func(s *story) {
+		s.put(adopted)
+		s.misspelled = spot.Spelling{Key: "user:ANN", FoundAt: s.Now()}
+		s.showAfter(55 * time.Second)
+		s.showAfter(10 * time.Second)
+	}},
+	{"a key without an expiry spells its row in another case, and a person repairs the cache", func(s *story) {
+		s.put(adopted)
+		s.misspelled = spot.Spelling{Key: "user:ONLINE", FoundAt: s.Now(), IsPermanent: true}
+		s.showAfter(2 * time.Second)
+		repair := fsm.ReconciliationOptions{Mode: fsm.ReconciliationInvalidate, Orphans: true}
+		id := s.do(fsm.StartReconciliation{Mapping: "orders", ReconciliationOptions: repair}).Reconciliation.ID
+		s.showAfter(2 * time.Second)
+		s.do(fsm.FinishReconciliation{ID: id, Keep: true})
+		s.showAfter(2 * time.Second)
+	}},
 	{"a template has no key", func(s *story) { s.put(adopted); s.unmatched = "Redis has no key o:{id}" }},
 
 	// Repairs.

@@ -29,7 +29,7 @@ type world struct {
 
 	silent     fsm.ServerKind
 	unmarked   string
-	misspelled string
+	misspelled spot.Spelling
 	unread     bool
 	blocked    string
 	way        Way
@@ -110,9 +110,9 @@ func (w *world) Seen(kind fsm.ServerKind, _ string) Server {
 	return Server{At: time.Now(), Unmarked: w.unmarked}
 }
 
-func (w *world) OtherSpelling(fsm.Mapping) string       { return w.misspelled }
-func (*world) Note(fsm.Mapping) string                  { return "" }
-func (*world) Unmatched(fsm.Mapping) (why, next string) { return "", "" }
+func (w *world) OtherSpelling(fsm.Mapping) spot.Spelling { return w.misspelled }
+func (*world) Note(fsm.Mapping) string                   { return "" }
+func (*world) Unmatched(fsm.Mapping) (why, next string)  { return "", "" }
 
 // parts returns the world as the parts of a task. The watchers that it lacks have nothing to report.
 func (w *world) parts() Parts {

@@ -85,7 +85,7 @@ type Parts struct {
 	// Templates is implemented by adopt.Scout.
 	Templates interface {
 		Note(m fsm.Mapping) string
-		OtherSpelling(m fsm.Mapping) (key string)
+		OtherSpelling(m fsm.Mapping) spot.Spelling
 		Unmatched(m fsm.Mapping) (why, next string)
 	}
 }

@@ -263,3 +263,25 @@ func TestWithoutExamples_LeavesNoKeyInAnySentenceOfAGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestFateOfSpelling_DeletesOnlyWhatIsACachedRow(t *testing.T) {
+	t.Parallel()
+	const row, typed = "\x80\x05\x95ann", "\xc1Q0123456789abcdef"
+	for name, c := range map[string]struct {
+		settings, value string
+		ttlMillis       int64
+		want            Fate
+	}{
+		"it expires":                    {"", row, 5000, Delete},
+		"it has no expiry":              {"", row, mapping.NoExpiry, Ask},
+		"all keys are declared as rows": {`,"owns_prefix":true`, row, mapping.NoExpiry, Delete},
+		"it is kept":                    {`,"keep":["u:ANN"]`, row, 5000, Ignore},
+		"it is typed":                   {"", typed, 5000, Ignore},
+		"it caches an absence":          {`,"owns_prefix":true`, "null", 5000, Ignore},
+	} {
+		value := mapping.Actual{Type: mapping.TypeString, Value: []byte(c.value), TTLMillis: c.ttlMillis}
+		if got := FateOfSpelling(adopted(t, "u:{name}", c.settings), "u:ANN", value); got != c.want {
+			t.Errorf("%s: got the fate %d, want %d", name, got, c.want)
+		}
+	}
+}

@@ -50,6 +50,13 @@ type Example struct {
 	Class string // as in a reconciliation: stale, missing, wrong_type, no_ttl, wrong_ttl or orphan
 }
 
+// Spelling is a key that spells its row in a way that no change of the row invalidates. Package adopt finds such keys.
+type Spelling struct {
+	Key         string // empty if none was found
+	FoundAt     uint64 // cluster time
+	IsPermanent bool   // it has no expiry, so it is not deleted unasked
+}
+
 // Found has the confirmed differences of a cache about which nothing was done yet.
 type Found struct {
 	Rows    []fsm.RowRef // whose keys are wrong

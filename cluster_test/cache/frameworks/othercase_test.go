@@ -1,0 +1,128 @@
+package frameworks
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
+)
+
+func TestAdopt_KeyInAnotherCaseIsInvalidatedAndHoldsUpBarriers(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	harmless := []string{"slug:Lamp-1", "slug:lamp-2", "slug:LAMP-3", "slug:NOBODY"}
+	for _, key := range harmless {
+		w.set(key, pickle(1))
+	}
+	w.want("quiesce cache adopt products --target cache --key 'slug:{slug}' --keep slug:LAMP-3", 0, "!another case")
+	w.awaitBarrier("products", nil)
+
+	// The scan that meets this key has also met the harmless ones, and twice.
+	w.set("slug:LAMP-7", pickle(7))
+	w.awaitGone("slug:LAMP-7")
+	w.wantKept(harmless...)
+	harness.Eventually(t, harness.ReadyWithin, "the finding", func() error {
+		w.set("slug:LAMP-7", pickle(7))
+		if w.barrier("products") {
+			return errors.New("the barrier is true")
+		}
+		return w.Run(t, "quiesce cache status products").Check(0, "unknown", "slug:LAMP-7", "--accept-spellings")
+	})
+
+	// The application is corrected.
+	w.awaitBarrier("products", nil)
+	w.wantKept(harmless...)
+
+	w.set("slug:LAMP-7", pickle(7))
+	w.await("quiesce cache status products", 0, "--accept-spellings")
+	w.want("quiesce cache add products --accept-spellings && quiesce export", 0, "accept_spellings: true")
+	w.set("slug:LAMP-8", pickle(8))
+	w.awaitBarrier("products", nil)
+	w.wantKept("slug:LAMP-8")
+}
+
+func (w *world) approve(cache api.Cache) { w.want(cache.Next, 0) }
+
+func TestAdopt_KeyInAnotherCaseTakesNoHarmlessKeyWithIt(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec(`USE shop; CREATE TABLE links (id INT PRIMARY KEY, code VARCHAR(20), KEY (code));
+		INSERT INTO links VALUES (1, '001Vm9r'), (2, '001Vm9R'), (3, 'aBc123'), (4, 'typed'), (5, 'ann')`)
+	harmless := map[string]string{
+		"link:001Vm9r": pickle(1), "link:001Vm9R": pickle(2), "link:ABC123": "null", "link:TYPED": typedValue,
+		"link:ann": pickle(5), "draft:ANN": pickle(5), "draft:ann": pickle(5),
+	}
+	for key, value := range harmless {
+		w.set(key, value)
+	}
+	w.want("quiesce cache adopt links --target cache --key 'link:{code}' --key 'draft:{code}' --keep 'draft:*'", 0, "!another case")
+
+	// The scan that meets this key has also met the harmless ones.
+	w.set("link:ANN", pickle(5))
+	w.await("quiesce cache status links", 0, "in another case")
+	w.awaitGone("link:ANN")
+
+	w.awaitBarrier("links", nil)
+	for key := range harmless {
+		w.wantKept(key)
+	}
+}
+
+func TestAdopt_KeyInAnotherCaseWithoutAnExpiryAwaitsAPerson(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.set("slug:LAMP-7", pickle(7))
+	w.redis.Do("SET", "slug:LAMP-8", "a counter")
+	w.want("quiesce cache adopt products --target cache --key 'slug:{slug}'", 0, "2 keys in another case")
+	w.awaitGone("slug:LAMP-7")
+	w.wantKept("slug:LAMP-8")
+	w.want("quiesce cache status products", 0, "without an expiry", "slug:LAMP-8", "--keep")
+
+	w.Run(t, "quiesce cache repair products --yes")
+	question := w.awaitQuestion("products")
+	w.wantKept("slug:LAMP-8")
+
+	w.approve(question)
+	w.awaitBarrier("products", nil)
+	w.wantGone("slug:LAMP-8")
+}
+
+func TestAdopt_UUIDInCapitalsIsAnotherSpelling(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	const id = "0199c82c-c000-7abc-8def-0123456789ab"
+	templates := map[string]string{"packed": "packed:{id:uuid}"}
+	w.exec("USE shop; CREATE TABLE packed (id BINARY(16) PRIMARY KEY); INSERT INTO packed VALUES (UNHEX(REPLACE('" + id + "', '-', '')))")
+	if strings.Contains(services.Value[string](t, w.primary.DB, "SELECT VERSION()"), "MariaDB") {
+		templates["native"] = "native:{id}"
+		w.exec("USE shop; CREATE TABLE native (id UUID PRIMARY KEY); INSERT INTO native VALUES ('" + id + "')")
+	}
+
+	for table, template := range templates {
+		exact, capitals := table+":"+id, table+":"+strings.ToUpper(id)
+		w.set(exact, pickle(1))
+		w.set(capitals, pickle(1))
+		w.want("quiesce cache adopt "+table+" --target cache --key '"+template+"'", 0, "1 key in another case")
+		w.awaitGone(capitals)
+		w.wantKept(exact)
+		if w.barrier(table) {
+			t.Errorf("the barrier of %s is true right after a finding, want false", table)
+		}
+
+		// A repair finds such a key by itself, and ends the state.
+		w.set(capitals, pickle(1))
+		w.Run(t, "quiesce cache repair --yes "+table)
+		w.wantGone(capitals)
+		if got := w.status(table); got.Reason == api.CacheOtherSpelling {
+			t.Errorf("the status after a repair is %+v, want another reason", got)
+		}
+	}
+}
