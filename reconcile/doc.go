@@ -107,7 +107,7 @@
 //
 //   - A sweep reads each table in windows of neighbouring rows. A large table is divided into segments that take turns, so
 //     that damage in one place is found as soon as damage that is spread. (TestSpot_DamageToNeighboursIsFoundInOneRound)
-//   - A slow scan of each target finds keys without a row. (TestSpot_FindsEachKindOfDamage)
+//   - The scan of each target (package keyscan) finds keys without a row. (TestSpot_FindsEachKindOfDamage)
 //   - Rows whose keys did not follow a recent change, as the agreement shows, are looked at next.
 //   - Changes on their way raise no alarm, and a right cache logs nothing. (TestSpot_ChangesOnTheirWayRaiseNoAlarm)
 //   - Confirmed differences go to [Parts].Found, which decides on their repair. If there is none, an example is logged, which the
@@ -142,7 +142,7 @@
 // # Ownership
 //
 // Run has one goroutine that starts and stops reconciliations, one for schedules, one for the agreement, one for the
-// spot checks of each source and each target, and three for each reconciliation:
+// spot checks of each source, and three for each reconciliation:
 // its own, scan, which reads ahead, and judge, which has the open differences and writes
 // checkpoints. While judge compares a chunk, up to fillsAtOnce more write its absent keys. All are joined before Run returns.
 // Open differences are only in memory: a new leader finds them again from the last checkpoint.

@@ -21,12 +21,13 @@ const (
 	spotsUnfilled   = "spot checks begin after the first reconciliation of the whole table"
 )
 
-// spots has the spot checks of a Task. Each source has a goroutine that compares, and each target one that scans keys.
+// spots has the spot checks of a Task. Each source has a goroutine that compares, and the scan of each target brings keys.
 type spots struct {
 	wake map[string]chan struct{} // by source; it does not change after New
 
 	mu     sync.Mutex // taken within Log.View, never around it
 	caches map[string]*spotShared
+	scans  map[string]*spotScan // by target
 }
 
 // spotShared is the part of a cache's spot checks that several goroutines use. spots.mu guards it.
@@ -43,12 +44,12 @@ type spotShared struct {
 	window     int           // keys that it compares at once
 	turn       int           // the same, or fewer if its rows are large
 	scanned    [][]string    // the rows of keys that wait to be compared
-	sampled    [][]string    // the same for the latest keys of the sampling scan
+	sampled    [][]string    // the same for the latest keys of the scan's lead
 	changed    [][]string    // rows whose keys did not follow a recent change
 	rowsWithin time.Duration // see spot.Report.Within
 	keysWithin time.Duration
 
-	scannedSince time.Time // the last complete pass of the thorough scan began then
+	scannedSince time.Time // the last complete pass of the scan's trail began then
 }
 
 // minuteCounts has the counts of one minute since the epoch.
@@ -58,7 +59,7 @@ type minuteCounts struct {
 }
 
 func newSpots(sources map[string]Source) *spots {
-	s := &spots{wake: map[string]chan struct{}{}, caches: map[string]*spotShared{}}
+	s := &spots{wake: map[string]chan struct{}{}, caches: map[string]*spotShared{}, scans: map[string]*spotScan{}}
 	for name := range sources {
 		s.wake[name] = make(chan struct{}, 1)
 	}
@@ -73,16 +74,16 @@ func (s *spots) locked(f func()) {
 
 // runSpots starts the goroutines of the spot checks.
 func (t *Task) runSpots(ctx context.Context, group *errgroup.Group) {
-	t.spots.locked(func() { clear(t.spots.caches) })
+	t.spots.locked(func() {
+		clear(t.spots.caches)
+		clear(t.spots.scans)
+	})
 	if t.config.SpotRowsPerSecond == 0 {
 		return
 	}
 
 	for name := range t.Sources {
 		group.Go(func() error { return newSpotter(t, name).run(ctx) })
-	}
-	for name, target := range t.Targets {
-		group.Go(func() error { return (&spotScanner{task: t, name: name, target: target}).run(ctx) })
 	}
 }
 

@@ -15,12 +15,15 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/keyscan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -282,7 +285,12 @@ func (w *world) task(change func(*Parts)) *Task {
 func (w *world) lead(task *Task) (resign func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- task.Run(ctx) }()
+	scan := keyscan.Task{Targets: map[string]rediscache.Sweeper{"cache": task.Targets["cache"]}, Trailing: task.SpotReaders, Ended: func() {},
+		Leading: func(_ context.Context, target string) []keyscan.Reader { return task.SampleReaders(target) }}
+	var running errgroup.Group
+	running.Go(func() error { return task.Run(ctx) })
+	running.Go(func() error { return scan.Run(ctx) })
+	go func() { done <- running.Wait() }()
 	ended := false
 	resign = func() {
 		cancel()

@@ -15,7 +15,7 @@ func main() {
 	command.Program[options]{Name: "wide", Parse: parse, Measure: measure}.Main()
 }
 
-var parts = []string{"locks", "services", "caches", "prepared", "restart", "disk"}
+var parts = []string{"locks", "services", "caches", "scan", "prepared", "restart", "disk"}
 
 type options struct {
 	command.Options
@@ -52,6 +52,7 @@ var goals = []figure.Goal{
 	{Figure: "new_names_ratio", Limit: 1.5, AtMost: true},
 	{Figure: "holding_waiters_ratio", Limit: 3, AtMost: true},
 	{Figure: "session_page_ratio", Limit: 1.5, AtMost: true},
+	{Figure: "idle_adopted_names_per_s", Limit: 3_000, AtMost: true},
 	{Figure: "prepared_beside_open_s", Limit: 4, AtMost: true},
 	{Figure: "restart_after_events_ratio", Limit: 2, AtMost: true},
 	{Figure: "deposed_growth_mib", Limit: 64, AtMost: true},
@@ -68,6 +69,7 @@ func measure(ctx context.Context, o options, stdout, stderr io.Writer) error {
 		b.Part(t, "locks", b.locks)
 		b.Part(t, "services", b.services)
 		b.Part(t, "caches", b.caches)
+		b.Part(t, "scan", b.scan)
 		b.Part(t, "prepared", b.prepared)
 		b.Part(t, "restart", b.restart)
 		b.Part(t, "disk", b.disk)

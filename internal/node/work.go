@@ -22,6 +22,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/cache/claim"
 	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/keyscan"
 	cacheplan "github.com/quiescehq/quiesce/internal/cache/plan"
 	"github.com/quiescehq/quiesce/internal/cache/querycache"
 	"github.com/quiescehq/quiesce/internal/cache/repeat"
@@ -78,6 +79,7 @@ type wiring struct {
 	reconciler   *reconcile.Task
 	repeats      *repeat.Task
 	scout        *adopt.Scout
+	scan         *keyscan.Task
 	freshness    health.Offers // health sends it, and failover publishes it as watermarks
 	targetChecks *catalog.TargetChecks
 	alerts       *alert.Task
@@ -111,6 +113,7 @@ func (w *work) openTasks(log *replica.Replica, prober *reach.Prober, errorRates 
 		return err
 	}
 	wire.openCacheAside()
+	wire.openScan()
 	if err := wire.openFailover(); err != nil {
 		return err
 	}
@@ -227,6 +230,18 @@ func (w *wiring) openCacheAside() {
 	})
 }
 
+// openScan builds the scan from which the spot checks and the scout take the keys of each target.
+func (w *wiring) openScan() {
+	w.scan = &keyscan.Task{
+		Targets:  each(w.servers.targets, func(t *rediscache.Target) rediscache.Sweeper { return t }),
+		Trailing: w.reconciler.SpotReaders,
+		Leading: func(ctx context.Context, target string) []keyscan.Reader {
+			return append(w.scout.Readers(ctx, target), w.reconciler.SampleReaders(target)...)
+		},
+		Ended: w.scout.Forget,
+	}
+}
+
 func (w *wiring) openFailover() (err error) {
 	w.freshness = health.NewOffers(maps.Keys(w.servers.cfg.Targets))
 	w.failovers, err = failover.New(failover.Default(), failover.Parts{
@@ -281,7 +296,7 @@ func (w *wiring) openAlerts(errorRates *errorrate.Ledger) (err error) {
 func (w *wiring) listTasks() {
 	w.tasks = []replica.Task{
 		w.claims, w.delivery, w.reconciler, w.reaper, w.alerts, w.failovers,
-		w.targetChecks, w.tableChecks, w.caches, w.repeats, w.scout, w.queryCaches,
+		w.targetChecks, w.tableChecks, w.caches, w.repeats, w.scan, w.queryCaches,
 	}
 	w.tasks = append(w.tasks, w.readers.tasks()...)
 }

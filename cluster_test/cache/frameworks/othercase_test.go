@@ -2,6 +2,7 @@ package frameworks
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -124,5 +125,35 @@ func TestAdopt_UUIDInCapitalsIsAnotherSpelling(t *testing.T) {
 		if got := w.status(table); got.Reason == api.CacheOtherSpelling {
 			t.Errorf("the status after a repair is %+v, want another reason", got)
 		}
+	}
+}
+
+func TestAdopt_TenCachesShareOneScan(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	const caches, otherKeys, namesInScan = 10, 20_000, 500
+	w := newWorld(t, 1, false)
+	w.redis.Do("EVAL", "for n = 1, ARGV[1] do redis.call('SET', 'other:' .. n, '') end return 0", 0, otherKeys)
+	file := "caches:\n"
+	for n := range caches {
+		w.fill(fmt.Sprintf("c%d:lamp-%%d", n), pickle)
+		file += fmt.Sprintf("  c%d: {table: products, target: cache, adopt: ['c%[1]d:{slug}']}\n", n)
+	}
+	w.Write(t, "caches.yaml", file)
+	w.want("quiesce apply --yes -f caches.yaml", 0)
+	for n := range caches {
+		w.await(fmt.Sprint("quiesce cache status c", n), 0, "expires within")
+	}
+
+	misspelled := keysOf("c%d:LAMP-7", 0, caches-1)
+	for _, key := range misspelled {
+		w.set(key, pickle(7))
+	}
+	before := w.redis.Calls("scan")
+	w.awaitGone(misspelled...)
+
+	// One pass finds the keys, and the scan goes on while they are confirmed.
+	if passes := (w.redis.Calls("scan") - before) * namesInScan / otherKeys; passes > 3 {
+		t.Errorf("Redis has examined each name %d times, want at most 3", passes)
 	}
 }

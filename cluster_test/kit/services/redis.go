@@ -187,6 +187,13 @@ func (s *RedisServer) Info(section, field string) string {
 	return ""
 }
 
+// Calls returns how often the server has executed a command, such as scan.
+func (s *RedisServer) Calls(command string) (calls int) {
+	s.t.Helper()
+	_, _ = fmt.Sscanf(s.Info("commandstats", "cmdstat_"+command), "calls=%d", &calls) // a command without a call is not listed
+	return calls
+}
+
 // OwnReplica starts a replica of a server of the same test, and waits until it is connected to it.
 func OwnReplica(t harness.T, primary *RedisServer, options ...string) *RedisServer {
 	t.Helper()

@@ -13,20 +13,20 @@
 // [Examine] describes the keys of templates that a person has named, for the plan of a cache. An [OrphanFinder] lists
 // those without a row.
 //
-// The [Scout] is a task of the leader. It looks for a key of each template that readers fill, because a misspelled template
-// would otherwise look like a cache that is in step. It and Examine count the keys for and against a template (tally.go). It also
-// finds out when the keys from before an adoption have expired (oldkeys.go), and deletes keys in another case (othercase.go).
+// The leader's [Scout] takes keys from the scan of each target (package keyscan). It looks for a key of each template that readers fill
+// (search.go). It and Examine count the keys for and against a template (tally.go). It also finds out when the keys from before an
+// adoption have expired (oldkeys.go), learns how keys spell their shards (spelling.go), and deletes keys in another case (othercase.go).
 //
 // # Invariants
 //
-//   - A scan of the leader reads at most keysPerSecond names. Rows are looked up by an index, except in tables of at most smallRowsMax rows.
+//   - A scan for a plan or a survey reads at most keysPerSecond names. Rows are looked up by an index, except in tables of at most smallRowsMax rows.
 //   - The memory of a survey does not grow with the number of keys. (TestCensus_KeepsFrequentFormsAmongManyOthers)
 //   - No value of a key is ever shown, and neither is a part of a key that may be a secret, such as the id of a session.
 //
 // # Ownership
 //
 // A survey has no goroutine: each request advances it for about a second, so it ends when its caller does. It is kept in the
-// memory of the leader for a few minutes, and a fifth one waits. The Scout has one goroutine for each target.
+// memory of the leader for a few minutes, and a fifth one waits. The Scout works in the goroutines of the scan.
 //
 // # Not here
 //

@@ -171,7 +171,7 @@ func sampleKeys(ctx context.Context, source shard.Rows, counter *tallier) ([][]s
 		return slices.Min(fitting) < samplesMax
 	}
 
-	_, ended, err := scan(ctx, target, commonPattern(rule.Spec().TemplatePatterns()), 0, time.Now().Add(examineFor), take)
+	ended, err := scan(ctx, target, commonPattern(rule.Spec().TemplatePatterns()), examineFor, take)
 	if ended || (err != nil && !rediscache.LacksRight(err)) {
 		return samples, ended, err
 	}
@@ -221,7 +221,7 @@ func Similar(ctx context.Context, target *rediscache.Target, rule *mapping.Mappi
 		}
 
 		_ = target.InDatabase(d.Number, func(in *rediscache.Target) error { // a database that cannot be scanned has no hint
-			_, _, err := scan(ctx, in, "*"+clue+"*", 0, time.Now().Add(similarFor/time.Duration(len(databases))), take)
+			_, err := scan(ctx, in, "*"+clue+"*", similarFor/time.Duration(len(databases)), take)
 			return err
 		})
 		if found == "" {

@@ -1,13 +1,13 @@
 package adopt
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/cache/keyscan"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
@@ -20,58 +20,62 @@ import (
 // expiryRetryAfter is the rest after a failure.
 const expiryRetryAfter = 10 * time.Second
 
-// expiryScan is the progress of that scan.
+// expiryScan is the progress of that check.
 type expiryScan struct {
-	due          time.Time
-	cursor       uint64
+	round
+	isRepeated   bool // an earlier round has met a key without an expiry
 	longestMs    int64
 	hasPermanent bool
 	finder       *OrphanFinder // nil until a key has to be looked up
 }
 
-// scanExpiries goes on with the scan for a while.
-func (s *Scout) scanExpiries(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, x *expiryScan) {
-	spec := rule.Spec()
+// readExpiries takes keys for as long as the end of the old ones is unknown.
+func (w *watch) readExpiries() []keyscan.Reader {
+	x := &w.expiries
+	if w.record.OldKeysUntil != fsm.TokenMax {
+		*x = expiryScan{}
+		return nil
+	}
+	x.beginIfDue()
+	return w.during(&x.round, rateFor(!x.isRepeated), w.noteExpiries)
+}
+
+func (w *watch) noteExpiries(ctx context.Context, batch keyscan.Batch, isComplete bool) {
+	x, spec := &w.expiries, w.rule.Spec()
 	isVerifiable := func(key string) bool {
-		at := rule.TemplateOf(key)
+		at := w.rule.TemplateOf(key)
 		return at < 0 || slices.Contains(spec.Compare, spec.Templates()[at])
 	}
-
-	var failed error
-	take := func(keys []string) bool {
-		if keys, failed = s.withoutOtherData(ctx, target, rule, x, slices.DeleteFunc(slices.Clone(keys), isVerifiable)); failed == nil {
-			failed = x.add(ctx, target, rule, keys)
-		}
-		return failed == nil && !x.hasPermanent
+	keys, err := w.withoutOtherData(ctx, slices.DeleteFunc(batch.Keys, isVerifiable))
+	if err == nil {
+		err = x.add(ctx, w.target, w.rule, keys)
 	}
-	cursor, ended, err := scan(ctx, target, commonPattern(spec.TemplatePatterns()), x.cursor, time.Now().Add(sliceFor), take)
 
+	restFor := func(rest time.Duration) {
+		*x = expiryScan{due: time.Now().Add(rest), isRepeated: x.isRepeated || x.hasPermanent}
+	}
 	switch {
-	case cmp.Or(err, failed) != nil: // the cursor may have passed keys that were not read
-		*x = expiryScan{due: time.Now().Add(expiryRetryAfter)}
+	case err != nil: // the round has missed these keys
+		restFor(expiryRetryAfter)
 	case x.hasPermanent:
-		*x = expiryScan{due: time.Now().Add(rescoutEvery)}
-	case ended:
-		// If this is not logged, the next scan tries again.
-		_, _ = leader.Propose(ctx, s.Log, proposeWithin, observe.OldKeysExpire(m, uint64(x.longestMs)))
-		*x = expiryScan{due: time.Now().Add(expiryRetryAfter)}
-	default:
-		x.cursor = cursor
+		restFor(rescoutEvery)
+	case isComplete:
+		// If this is not logged, the next round tries again.
+		_, _ = leader.Propose(ctx, w.Log, proposeWithin, observe.OldKeysExpire(w.record, uint64(x.longestMs)))
+		restFor(expiryRetryAfter)
 	}
 }
 
 // withoutOtherData leaves out the keys that are under keep and have no row, such as a counter. A pattern can cover a whole template, so
 // any other key under keep is a cached row, and may be stale.
-func (s *Scout) withoutOtherData(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, x *expiryScan,
-	keys []string,
-) (_ []string, err error) {
-	spec := rule.Spec()
+func (w *watch) withoutOtherData(ctx context.Context, keys []string) (_ []string, err error) {
+	x, spec := &w.expiries, w.rule.Spec()
 	kept := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !spec.Keeps(key) })
-	if len(kept) == 0 || s.Rows.Servers[spec.Source] == nil {
+	if len(kept) == 0 || w.Rows.Servers[spec.Source] == nil {
 		return keys, nil
 	}
 	if x.finder == nil {
-		if x.finder, err = NewOrphanFinder(ctx, s.Rows, target, rule); err != nil {
+		if x.finder, err = NewOrphanFinder(ctx, w.Rows, w.target, w.rule); err != nil {
 			return nil, err
 		}
 	}

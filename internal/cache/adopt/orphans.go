@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
@@ -79,14 +78,13 @@ func (t *table) canSearch(ctx context.Context, columns []string) (bool, error) {
 
 // Scan examines the keys that a short scan finds.
 func (f *OrphanFinder) Scan(ctx context.Context) error {
-	deadline := time.Now().Add(examineFor)
 	var failed error
 	take := func(keys []string) bool {
 		failed = f.Add(ctx, keys)
 		return failed == nil
 	}
 
-	_, ended, err := scan(ctx, f.target, commonPattern(f.rule.Spec().TemplatePatterns()), 0, deadline, take)
+	ended, err := scan(ctx, f.target, commonPattern(f.rule.Spec().TemplatePatterns()), examineFor, take)
 	f.Partial = f.Partial || !ended
 	if rediscache.LacksRight(err) {
 		return nil

@@ -7,91 +7,110 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/cache/keyscan"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
-	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
 
 // An application may cache user:ANN as a visitor has typed it, because MySQL finds the row ann for it. No change of that row names the
-// key. So the Scout keeps scanning the keys of a cache whose columns ignore case, and looks up those that are not in lower case. It
+// key. So the Scout keeps reading the keys of a cache whose columns ignore case, and looks up those that are not in lower case. It
 // reports such a key, and deletes it if [orphan.FateOfSpelling] allows that.
 //
 // A key is only reported at the next look. Until then, it may just be the former key of a row whose case has changed.
 
 const (
-	caseSliceFor    = 500 * time.Millisecond
-	caseRestMin     = 6 * time.Second
-	caseRestIfClean = 30 * time.Second // after a whole scan without a finding
-	caseRestFactor  = 10               // a rest lasts at least this many times as long as the look before it
+	caseLookEvery  = 6 * time.Second
+	caseRoundEvery = 30 * time.Second // while the looks find nothing
+	caseRestFactor = 10               // a rest lasts at least this many times as long as the look before it
+
+	// A look reads the rows of at most caseLookKeys keys, and the check wants no more keys while as many wait. If the scan goes on for
+	// other readers, the check keeps a random choice of caseWaitingMax, and later passes bring the others.
+	caseLookKeys   = 1_000
+	caseWaitingMax = 10_000
 )
 
-// caseScan is the progress of that scan.
+// caseScan is the progress of that check.
 type caseScan struct {
-	due      time.Time
-	cursor   uint64
+	round
+	waiting  map[string]bool // the keys that may be misspelled
+	lookDue  time.Time
 	finder   *OrphanFinder // nil until a key has to be looked up
 	suspects []string      // the keys that the last look has found and not deleted
-	hasMet   bool          // this scan has found such a key
 }
 
-// misspelling holds the last finding for one version of a mapping's record.
-type misspelling struct {
-	index uint64
-	spot.Spelling
+// checkCases takes a look if one is due, and takes keys for the next ones.
+func (w *watch) checkCases(ctx context.Context) []keyscan.Reader {
+	x, spec := &w.cases, w.rule.Spec()
+	if !w.rule.HasOtherSpellings() || spec.AcceptSpellings || w.Rows.Servers[spec.Source] == nil {
+		return nil
+	}
+	if len(x.waiting)+len(x.suspects) > 0 && time.Now().After(x.lookDue) {
+		w.lookAtCases(ctx)
+	}
+
+	x.beginIfDue()
+	perSecond := uint64(keyscan.Routine)
+	if len(x.waiting) >= caseLookKeys {
+		perSecond = 0
+	}
+	return w.during(&x.round, perSecond, w.noteCases)
 }
 
-// OtherSpelling returns the last key that was found in a spelling that no change of its row invalidates, or the zero value.
-func (s *Scout) OtherSpelling(m fsm.Mapping) spot.Spelling {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if known := s.misspelled[m.Name]; known.index == m.Index {
-		return known.Spelling
+func (w *watch) noteCases(_ context.Context, batch keyscan.Batch, isComplete bool) {
+	x := &w.cases
+	if x.waiting == nil {
+		x.waiting = map[string]bool{}
 	}
-	return spot.Spelling{}
-}
-
-// scanCases takes one look.
-func (s *Scout) scanCases(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, x *caseScan) {
-	began, rest := time.Now(), caseRestMin
-	defer func() { x.due = time.Now().Add(max(tempo.Of(rest), caseRestFactor*time.Since(began))) }()
-
-	var candidates []string
-	take := func(keys []string) bool {
-		candidates = append(candidates, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !rule.MayBeOtherSpelling(key) })...)
-		return len(candidates) < OrphanBatchMax
+	for _, key := range batch.Keys {
+		if w.rule.MayBeOtherSpelling(key) {
+			x.waiting[key] = true
+		}
 	}
-	cursor, ended, err := scan(ctx, target, commonPattern(rule.Spec().TemplatePatterns()), x.cursor, began.Add(caseSliceFor), take)
-	if err != nil { // the deliveries report a server that does not answer
-		return
-	}
-	if err := s.judgeCases(ctx, target, m, rule, x, candidates); err != nil {
-		x.finder = nil
-		return
+	for _, key := range anyOf(x.waiting, len(x.waiting)-caseWaitingMax) {
+		delete(x.waiting, key)
 	}
 
-	x.cursor = cursor
-	if ended && !x.hasMet {
-		rest = caseRestIfClean
-	}
-	if ended {
-		x.hasMet = false
+	if isComplete {
+		x.end(tempo.Of(caseRoundEvery))
 		x.finder = nil // the table may have grown too large for a lookup without an index
 	}
 }
 
-// judgeCases looks up the suspects and some further keys. It reports the suspects that are still misspelled, and deletes those that it may.
-func (s *Scout) judgeCases(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, x *caseScan,
-	candidates []string,
-) error {
-	finding := spot.Spelling{FoundAt: s.Log.Now()}
-	fates, err := s.misspelledAmong(ctx, target, m, rule, x, slices.Concat(x.suspects, candidates))
-	if err != nil {
-		return err
+// anyOf returns at most n members of a set. The order of a map makes the choice random.
+func anyOf(set map[string]bool, n int) (some []string) {
+	for member := range set {
+		if len(some) >= n {
+			break
+		}
+		some = append(some, member)
 	}
-	x.hasMet = x.hasMet || len(fates) > 0
+	return some
+}
 
+// lookAtCases looks up the suspects and some further keys.
+func (w *watch) lookAtCases(ctx context.Context) {
+	x, began, beganMs := &w.cases, time.Now(), w.Log.Now()
+	candidates := anyOf(x.waiting, caseLookKeys)
+	fates, err := w.misspelledAmong(ctx, slices.Concat(x.suspects, candidates))
+	x.lookDue = time.Now().Add(max(tempo.Of(caseLookEvery), caseRestFactor*time.Since(began)))
+	if err != nil { // the deliveries report a server that does not answer
+		x.finder = nil
+		return
+	}
+
+	for _, key := range candidates {
+		delete(x.waiting, key)
+	}
+	if len(fates) > 0 { // the application may store more such keys, so a round comes just before the next look
+		x.due = x.lookDue.Add(-time.Second)
+	}
+	w.judgeCases(ctx, fates, beganMs)
+}
+
+// judgeCases reports the suspects that are still misspelled at a cluster time, and deletes those that it may.
+func (w *watch) judgeCases(ctx context.Context, fates map[string]orphan.Fate, atMs uint64) {
+	x := &w.cases
 	var fresh, due, left []string
 	for _, key := range slices.Sorted(maps.Keys(fates)) {
 		switch {
@@ -106,33 +125,26 @@ func (s *Scout) judgeCases(ctx context.Context, target *rediscache.Target, m fsm
 
 	// A key that stays is the better example, because it needs a person.
 	if confirmed := slices.Concat(left, due); len(confirmed) > 0 {
-		finding.Key, finding.IsPermanent = confirmed[0], len(left) > 0
-		s.mu.Lock()
-		s.misspelled[m.Name] = misspelling{index: m.Index, Spelling: finding}
-		s.mu.Unlock()
+		finding := spot.Spelling{Key: confirmed[0], FoundAt: atMs, IsPermanent: len(left) > 0}
+		w.show(func(found *findings) { found.spelling, found.spellingIndex = finding, w.record.Index })
 	}
 
 	// A key that stays is found again by each look, however long the scan takes to return to it.
-	if !s.deleteKeys(ctx, target, m, due) {
+	if !w.deleteKeys(ctx, due) {
 		left = append(left, due...)
 	}
 	x.suspects = append(fresh, left[:min(len(left), OrphanBatchMax)]...)
-	return nil
 }
 
 // misspelledAmong returns the fates of those keys that spell a row in another way, and count.
-func (s *Scout) misspelledAmong(ctx context.Context, target *rediscache.Target, m fsm.Mapping, rule *mapping.Mapping, x *caseScan,
-	keys []string,
-) (_ map[string]orphan.Fate, err error) {
-	if len(keys) == 0 {
-		return nil, nil
-	}
+func (w *watch) misspelledAmong(ctx context.Context, keys []string) (_ map[string]orphan.Fate, err error) {
+	x := &w.cases
 	if x.finder == nil {
-		if x.finder, err = NewOrphanFinder(ctx, s.Rows, target, rule); err != nil {
+		if x.finder, err = NewOrphanFinder(ctx, w.Rows, w.target, w.rule); err != nil {
 			return nil, err
 		}
 	}
-	x.finder.Others = slices.DeleteFunc(s.cachesOf(m.Target), func(c Cache) bool { return c.Name == m.Name })
+	x.finder.Others = slices.DeleteFunc(w.cachesOf(w.record.Target), func(c Cache) bool { return c.Name == w.record.Name })
 	clear(x.finder.ofOthers) // those caches may have changed
 
 	var found []string
@@ -149,27 +161,27 @@ func (s *Scout) misspelledAmong(ctx context.Context, target *rediscache.Target, 
 
 // deleteKeys deletes keys by their names, and reports whether it has. An event would name a row, and so would take the keys of the
 // other templates along. Pauses and claims hold as for an event.
-func (s *Scout) deleteKeys(ctx context.Context, target *rediscache.Target, m fsm.Mapping, keys []string) bool {
+func (w *watch) deleteKeys(ctx context.Context, keys []string) bool {
 	if len(keys) == 0 {
 		return true
 	}
 
-	mayDelete := false
-	s.Log.View(func(state *fsm.State) {
+	m, mayDelete := w.record, false
+	w.Log.View(func(state *fsm.State) {
 		now, exists := state.Mapping(m.Name) // a new version may keep these keys
-		mayDelete = exists && now.Index == m.Index && !s.Holds(now) && !state.Paused(now)
+		mayDelete = exists && now.Index == m.Index && !w.Holds(now) && !state.Paused(now)
 	})
 	if !mayDelete {
 		return false
 	}
 
-	sweep, err := target.BeginSweep(ctx)
+	sweep, err := w.target.BeginSweep(ctx)
 	if err != nil {
 		return false
 	}
 	defer sweep.Close()
 
 	_, err = sweep.Unlink(ctx, keys)
-	s.Deleted(m.Target)
+	w.Deleted(m.Target)
 	return err == nil
 }

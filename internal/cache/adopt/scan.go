@@ -23,17 +23,17 @@ func ConcernsOneTable(ctx context.Context, err error) bool {
 	return ctx.Err() == nil && slices.ContainsFunc(classes, func(class error) bool { return errors.Is(err, class) })
 }
 
-// keysPerSecond is the pace of the leader's scans.
+// keysPerSecond is the pace of the scans for a plan, a survey or a hint.
 const keysPerSecond = 20_000
 
-// scan passes the keys that match a pattern to take, until that returns false, the deadline has passed or all were seen. It
-// returns the cursor from which to go on, and whether it has reached the end. A zero deadline means none.
-func scan(ctx context.Context, target *rediscache.Target, pattern string, cursor uint64, deadline time.Time,
-	take func(keys []string) bool,
-) (next uint64, ended bool, err error) {
-	return scanWith(ctx, &rediscache.Scanner{Target: target, Pattern: pattern, PerSecond: keysPerSecond, Cursor: cursor}, deadline, take)
+// scan passes the keys that match a pattern to take, until that returns false, the time is over or all were seen. It reports whether
+// it has reached the end.
+func scan(ctx context.Context, target *rediscache.Target, pattern string, within time.Duration, take func(keys []string) bool) (ended bool, err error) {
+	_, ended, err = scanWith(ctx, &rediscache.Scanner{Target: target, Pattern: pattern, PerSecond: keysPerSecond}, time.Now().Add(within), take)
+	return ended, err
 }
 
+// scanWith is scan for any scanner, and also returns the cursor from which to go on. A zero deadline means none.
 func scanWith(ctx context.Context, scanner *rediscache.Scanner, deadline time.Time, take func(keys []string) bool) (next uint64, ended bool, err error) {
 	defer scanner.Close()
 	err = scanner.Run(ctx, func(batch rediscache.Scanned) bool {

@@ -10,20 +10,29 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// sighting is what the Scout knows about one revision of a mapping.
+const (
+	searchEvery = 500 * time.Millisecond // at most, while a template has had no key
+	verifiedMax = 100                    // keys of one template whose rows are looked up in a round
+	goneAfter   = 24 * time.Hour
+)
+
+// sighting is what the Scout knows about the templates of one revision of a mapping.
 type sighting struct {
-	revision uint64
-	inactive string      // see fsm.Mapping; the templates are numbered without those
-	due      time.Time   // of the next scan
+	templateReport
 	seen     []time.Time // when each template last had a key
 	constant []int       // the templates without a column
 
-	cursor uint64        // of the scan that is under way
-	took   time.Duration // that scan, so far
-	counts []Tally       // of that scan, by template
-	rest   time.Duration // after the last scan, if it has found too few keys
+	round
+	counter   *tallier
+	counts    []Tally // of the present pass, by template
+	weighedAt time.Time
+	cost      time.Duration // see costOf
+	rest      time.Duration // after the last round, if it has found too few keys
+}
 
-	missing []string // the templates without a key; nil before the end of the first scan
+// templateReport is the part of a sighting that the status shows.
+type templateReport struct {
+	missing []string // the templates without a key; nil before the first result
 	against string   // what the keys of the last of these show
 	note    string   // the same for one of the other templates
 	similar string
@@ -71,19 +80,16 @@ func (x *sighting) lacksConstantKey(at int) bool {
 	return slices.Contains(x.constant, at) && time.Since(x.seen[at]) > goneAfter
 }
 
-// satisfied ends a scan after which each template counts as seen. A few keys may fit by chance, so while a template has no
-// more, the scan goes on, or is repeated, after rests that double.
-func (x sighting) satisfied(spec mapping.Spec, finished bool) sighting {
-	x.rest = min(max(2*x.rest, 50*x.took, 2*scoutEvery), rescoutEvery)
+// endSatisfied ends a round after which each template counts as seen. A few keys may fit by chance, so while a template has no
+// more, the search is repeated after rests that double.
+func (x *sighting) endSatisfied(spec mapping.Spec) {
+	x.rest = min(max(2*x.rest, 50*x.cost, 2*searchEvery), rescoutEvery)
+	x.counter = nil
 	if x.needsScan(spec) || slices.ContainsFunc(x.constant, x.lacksConstantKey) {
-		x.due = time.Now().Add(x.rest)
+		x.end(x.rest)
+	} else {
+		x.end(rescoutEvery)
 	}
-	x.took = 0
-	if finished {
-		x.cursor = 0
-		x.counts = nil
-	}
-	return x
 }
 
 // needsScan reports whether further keys could change what is known about a template.
@@ -102,16 +108,13 @@ func (x *sighting) wantsKeys(spec mapping.Spec, at int) bool {
 	return !hasEnough && !slices.Contains(x.constant, at) && !slices.Contains(spec.MayBeAbsent, spec.Templates()[at])
 }
 
-// resting ends a scan that was in vain. The rest before the next one grows from ten times its duration to a hundred times, or to
+// endInVain ends a round without a result. The rest before the next one grows from ten times its cost to a hundred times, or to
 // a minute if that is longer.
-func (x sighting) resting() sighting {
-	x.rest = min(max(x.rest*5/4, 10*x.took, scoutEvery), max(100*x.took, time.Minute), rescoutEvery)
-	x.cursor, x.took, x.due = 0, 0, time.Now().Add(x.rest)
-	x.counts = nil
-	return x
+func (x *sighting) endInVain() {
+	x.rest = min(max(x.rest*5/4, 10*x.cost, searchEvery), max(100*x.cost, time.Minute), rescoutEvery)
+	x.counter = nil
+	x.end(x.rest)
 }
-
-func isOutdated(seen time.Time) bool { return time.Since(seen) > rescoutEvery/2 }
 
 // askForConstantKeys looks for the keys of the templates without a column, which needs no scan. It returns those templates.
 func (x *sighting) askForConstantKeys(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping) (templates []int, err error) {
