@@ -45,7 +45,7 @@ func (w *watch) readShardNames(ctx context.Context) []keyscan.Reader {
 
 	shardsChanged := x.shards != m.ShardsIndex
 	if shardsChanged && time.Now().After(x.rested) {
-		x.due = time.Time{}
+		x.due, x.isAwaited = time.Time{}, true // a round that is on hurries too
 	}
 	if x.beginIfDue() {
 		x.isAwaited = shardsChanged || !x.complete
