@@ -46,8 +46,8 @@ type TransactionSource struct {
 
 // LockWait describes the sessions of a source that have waited for a lock for at least ten seconds.
 type LockWait struct {
-	Sessions   int      `json:"sessions"`
-	LongestMs  uint64   `json:"longest_ms"`
+	Sessions   int      `json:"sessions" doc:"How many sessions wait"`
+	LongestMs  uint64   `json:"longest_ms" doc:"Time for which the first of them has waited"`
 	State      string   `json:"state,omitempty" doc:"Of the longest waiter, as in the process list. Absent for row locks"`
 	Holders    []string `json:"holders,omitempty" doc:"Ids of the transactions that the server names as holders"`
 	Candidates []string `json:"candidates,omitempty" doc:"If it names none: ids of the oldest transactions that could hold the lock"`

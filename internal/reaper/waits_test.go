@@ -90,11 +90,11 @@ func (w waitWorld) awaitWait(fits func(Wait) bool) (found Wait) {
 	return found
 }
 
-// followAdvice runs the statements at the end of a wait's advice.
+// followAdvice runs the statement at the end of a wait's advice.
 func (w waitWorld) followAdvice(wait Wait) {
 	w.Helper()
-	_, statements, _ := strings.Cut(wait.Advice, "run: ")
-	services.ExecAll(w, services.Open(w, w.own.MySQLAdminDSN), strings.Split(statements, "; ")...)
+	_, statement, _ := strings.Cut(wait.Advice, "run: ")
+	services.ExecAll(w, services.Open(w, w.own.MySQLAdminDSN), statement)
 }
 
 func threadsIn(wait Wait) (threads []uint64) {

@@ -57,8 +57,9 @@ func (r *TransactionReader) HowToFindHolder(ofRow bool) string {
 		return "to see the holder, " + asAdministrator + "SELECT * FROM sys.innodb_lock_waits"
 	case ofRow:
 		return "to let Quiesce name the holder, " + asAdministrator + "GRANT SELECT ON performance_schema.data_lock_waits TO " + accountName(r.user)
-	case r.isMariaDB():
-		return "to see the holder, " + asAdministrator + "INSTALL SONAME 'metadata_lock_info'; SELECT * FROM information_schema.METADATA_LOCK_INFO"
+	case r.isMariaDB(): // INSTALL SONAME would itself wait behind the lock of a backup
+		return "with the setting plugin_load_add = metadata_lock_info, information_schema.METADATA_LOCK_INFO names the holder; without it, " +
+			asAdministrator + "SHOW FULL PROCESSLIST"
 	}
 	return "to see the holder, " + asAdministrator + "SELECT PROCESSLIST_ID, OBJECT_TYPE, OBJECT_NAME, LOCK_TYPE, LOCK_STATUS " +
 		"FROM performance_schema.metadata_locks JOIN performance_schema.threads ON THREAD_ID = OWNER_THREAD_ID"
