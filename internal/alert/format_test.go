@@ -32,7 +32,7 @@ func TestFormat_EachReceiverGetsItsForm(t *testing.T) {
 			`"text":"Cache orders may have missed changes (<!all>). See: quiesce cache status"}`},
 		{FormatSlack, firing, `{"mrkdwn":false,"text":"Quiesce c-1: Cache orders may have missed changes (&lt;!all&gt;). See: quiesce cache status"}`},
 		{FormatAlertmanager, firing, `[{` + labels + `,"annotations":{"summary":"Cache orders may have missed changes (<!all>). See: quiesce cache status"},"startsAt":"1969-12-31T23:59:00Z","endsAt":"1970-01-01T00:05:00Z"}]`},
-		{FormatAlertmanager, over, `[{` + labels + `,"annotations":{"summary":"Resolved: cache orders may have missed changes (<!all>)."},"startsAt":"1969-12-31T23:59:00Z","endsAt":"1970-01-01T00:00:00Z"}]`},
+		{FormatAlertmanager, over, `[{` + labels + `,"annotations":{"summary":"Resolved: cache orders may have missed changes (<!all>)."},"startsAt":"1969-12-31T23:59:00Z","endsAt":"1969-12-31T23:59:55Z"}]`},
 	} {
 		var got strings.Builder
 		encoder := json.NewEncoder(&got)
