@@ -126,6 +126,22 @@ func TestTask_PausedRelayMakesWhatDiffersHotAtOnce(t *testing.T) {
 	}
 }
 
+func TestTask_RepairThatAPersonAskedForDoesNotSkipWhatTheRelayLeavesOpen(t *testing.T) {
+	t.Parallel()
+	const rows, planted = 1_000, 20
+	for mode, repaired := range map[fsm.ReconciliationMode]uint64{fsm.ReconciliationRewrite: planted, fsm.ReconciliationDryRun: 0} {
+		w := newWorld(t, rows, nil)
+		w.unlink(0, rows, rows/planted)
+		w.config.RelayWait = 50 * time.Millisecond
+		resign := w.lead(w.task(func(p *Parts) { p.Relays = newStuckRelay() }))
+		p := w.ended(w.start(mode, rows, 0))
+		resign()
+		if want := (fsm.ReconciliationCounts{Rows: rows, Equal: rows - planted, InFlight: planted, Repaired: repaired}); p.Counts != want {
+			t.Errorf("%s: got %+v, want %+v", mode, p.Counts, want)
+		}
+	}
+}
+
 // A mapping that needs reconciliation may have differences that no event explains, such as after a restart of Redis. If the relay cannot say
 // which they are, all are repaired: otherwise the need would be over and the cache still wrong.
 func TestTask_NeededReconciliationRepairsWhatTheRelayLeavesOpen(t *testing.T) {

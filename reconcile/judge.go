@@ -171,7 +171,8 @@ func (p *reconciliation) suspect(s *stretch, tuple []string, ref fsm.RowRef, unc
 			s.tally.countHot()
 			// While the reader of changes is paused or behind, a row is in flight although no event may ever come for it.
 			p.unproven = p.unproven || !seen.HasChange()
-			wouldPassUnproven := p.endsDoubt && !seen.HasChange()
+			isAskedFor := p.logged.Slot == 0 && p.logged.Mode != fsm.ReconciliationDryRun // a schedule would look again, but a person relies on it
+			wouldPassUnproven := (p.endsDoubt || isAskedFor) && !seen.HasChange()
 			if p.needed() || wouldPassUnproven {
 				s.found = &ref
 				s.repair = repairKeys
