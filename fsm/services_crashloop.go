@@ -63,8 +63,11 @@ func (s *services) CrashLoop(service string, now uint64) (Why, bool) {
 	}
 
 	last := Instance{Service: service, Name: loop.Name, Crash: loop.Crash}
-	return Why{Text: fmt.Sprintf("Instances of %s have died %d times in a row.", service, loop.Count), Since: loop.FirstAt,
-		Next:     "Look for a panic in the log of " + service + "/" + loop.Name + ", and for the OOM killer in that of its machine.",
+	next := "Look for a panic in the log of " + service + "/" + loop.Name + ", and for the OOM killer in that of its machine."
+	if loop.Crash == "" {
+		next += " A job that ends on purpose must say so, as the SDK's Leave does; Close alone looks like a panic."
+	}
+	return Why{Text: fmt.Sprintf("Instances of %s have died %d times in a row.", service, loop.Count), Since: loop.FirstAt, Next: next,
 		Children: []Why{{Text: last.describeFailure() + ".", Since: loop.EndedAt, Past: true}}}, true
 }
 

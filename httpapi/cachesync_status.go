@@ -102,10 +102,23 @@ func (s *Server) listCaches(ctx context.Context, _ *struct{}) (*answer[api.Cache
 	who := exchangeOf(ctx).who()
 	all = slices.DeleteFunc(all, func(c api.Cache) bool { return !who.rights.Cover(access.Read, c.Name) })
 	var former []api.FormerKeys
-	s.view(func(v view) { former = health.FormerKeys(v.State, "") })
+	var mayAdd bool
+	s.view(func(v view) { former, mayAdd = health.FormerKeys(v.State, ""), v.mayAddCache(who.rights) })
 	former = slices.DeleteFunc(former, func(f api.FormerKeys) bool { return !who.rights.Cover(access.Read, f.Cache) })
-	body := api.Caches{Caches: all, FormerKeys: former, ReadOnly: !who.rights.Any(access.Operate)}
+	body := api.Caches{Caches: all, FormerKeys: former, ReadOnly: !mayAdd}
 	return &answer[api.Caches]{Index: s.revision(), Body: body}, err
+}
+
+// mayAddCache reports whether some rights may suffice for a new cache. They must cover a source, if the cluster has one.
+func (v view) mayAddCache(rights access.Rights) bool {
+	var sources []fsm.NodeServer
+	v.Nodes(func(n fsm.Node) bool {
+		sources = append(sources, n.Sources...)
+		return true
+	})
+
+	isCovered := func(source fsm.NodeServer) bool { return rights.Cover(access.Operate, source.Name) }
+	return rights.Any(access.Operate) && (len(sources) == 0 || slices.ContainsFunc(sources, isCovered))
 }
 
 func (s *Server) getCache(ctx context.Context, _ *struct{}) (*answer[api.Cache], error) {

@@ -133,7 +133,7 @@ type Caches struct {
 	Caches []Cache `json:"caches" doc:"Those that the caller may read"`
 
 	FormerKeys []FormerKeys `json:"former_keys,omitempty" doc:"What these caches, and removed ones, have left in Redis"`
-	ReadOnly   bool         `json:"read_only,omitempty" doc:"The caller may operate nothing, so it cannot add or change a cache"`
+	ReadOnly   bool         `json:"read_only,omitempty" doc:"The caller may operate no source, so it cannot add or change a cache"`
 }
 
 // FormerKeys are keys that a cache has written, and no longer updates. A cleanup with these fields removes them.

@@ -29,7 +29,7 @@ func (e *KeyError) Error() string {
 	if e.Part < 0 {
 		return "key invalid: " + e.Reason
 	}
-	return fmt.Sprintf("key invalid: part %d (%s) %s", e.Part, e.Column, e.Reason)
+	return fmt.Sprintf("key invalid: the value of column %s %s", e.Column, e.Reason)
 }
 
 // Tuple canonicalizes a key: one JSON string or number for each key column, in order. It returns nil if null parts leave

@@ -225,8 +225,14 @@ func (c *concerns) addServices() {
 		}
 		justCrashed := s.Drains.Crashes > 0 && s.Drains.LastCrashAgeMs < crashShownForMs
 		hasReported := s.Outage != nil || len(s.Stale) > 0
-		if s.CrashLoop || hasReported || justCrashed || (s.Unavailable > 0 && !rolling[s.Name]) {
-			c.add(s.Available == 0 || hasReported, "service", "name", s.Name)
+		isTroubled := s.CrashLoop || hasReported || (s.Unavailable > 0 && !rolling[s.Name])
+		if !isTroubled && !justCrashed {
+			continue
+		}
+
+		// The explanation of a healthy service begins with its good state, which is not why it is listed.
+		if why := c.add(s.Available == 0 || hasReported, "service", "name", s.Name); why != nil && !isTroubled {
+			*why = api.Why{Text: "An instance of " + s.Name + " has crashed lately.", Children: why.Children}
 		}
 	}
 	c.services = share(whole, len(found.Services), found.Cursor != "")

@@ -37,3 +37,13 @@ func TestAttention_ManyCachesWithOneCauseDoNotHideOtherConcerns(t *testing.T) {
 		t.Errorf("got %q with %q, %v; want 1 of 102 caches in step, with %q", why.Text, got, err, want)
 	}
 }
+
+func TestAttention_HeadsARecoveredServiceWithItsCrash(t *testing.T) {
+	t.Parallel()
+	answers := map[string]string{
+		"/v1/cluster":  `{"leader":"n1"}`,
+		"/v1/services": `{"services":[{"name":"web","available":2,"drains":{"crashes":1,"last_crash_age_ms":1000}}]}`,
+		"/v1/why":      `{"text":"All 2 instances of web are available.","children":[{"text":"Most recently, web/w1 crashed."}]}`,
+	}
+	wantTexts(t, answers, "", "An instance of web has crashed lately", "web/w1 crashed", "!All 2 instances")
+}

@@ -65,6 +65,9 @@ func (x *sighting) conclude(spec mapping.Spec, missing []string) {
 	x.note = ""
 	for at, template := range spec.Templates() {
 		doubt := x.counts[at].Doubt(template, true)
+		if hasLostAllRows := x.counts[at].withRow+x.counts[at].unfit == 0 && !slices.Contains(missing, template); hasLostAllRows {
+			doubt = "" // its keys have had rows, as before a TRUNCATE
+		}
 		if x.lacksConstantKey(at) {
 			doubt = "Redis has had no key " + template + " lately; if your application has read it, check its spelling"
 		}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/transport"
 )
 
@@ -107,6 +108,8 @@ func (r *Replica) compareOnce(ctx context.Context) {
 		switch {
 		case errors.As(g.err, &refused) && refused.Reason == transport.ReasonCluster:
 			foreign = append(foreign, fmt.Sprintf("%s at %s", g.peer.ID, g.peer.Addr))
+		case g.err != nil && r.hasRowOf(g.peer.ID):
+			warnings = append(warnings, fmt.Sprintf("node %s has not returned to %s; start it again, or take it out of expect", g.peer.ID, g.peer.Addr))
 		case g.err != nil:
 			warnings = append(warnings, fmt.Sprintf("expect names node %s, which is no member and does not answer at %s", g.peer.ID, g.peer.Addr))
 		}
@@ -121,4 +124,10 @@ func (r *Replica) compareOnce(ctx context.Context) {
 		}
 	}
 	r.reality.set(warnings, divided)
+}
+
+// hasRowOf reports whether a node has ever been a member.
+func (r *Replica) hasRowOf(id string) (has bool) {
+	r.View(func(s *fsm.State) { _, has = s.Node(id) })
+	return has
 }
