@@ -61,9 +61,14 @@ func (s *Server) searchKeys(ctx context.Context, request *api.KeySearch) (*answe
 		return nil, err
 	}
 
+	exchangeOf(ctx).concerns(target, strings.Join(request.Patterns, " "))
 	found, err := s.cfg.Mappings.SearchKeys(ctx, target, *request)
 	if err != nil {
 		return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
+	}
+
+	for pattern, key := range found.Keys {
+		found.Keys[pattern] = formOfKey(key, []string{pattern})
 	}
 	return &answer[api.KeysFound]{Index: s.revision(), Body: found}, nil
 }

@@ -11,6 +11,6 @@ const KeySearchPatternsMax = 1_000
 
 // KeysFound is the result of one step of a KeySearch.
 type KeysFound struct {
-	Keys   map[string]string `json:"keys" doc:"By pattern, a key that this step has found, and that belongs to no cache"`
+	Keys   map[string]string `json:"keys" doc:"By pattern, the form of a key that this step has found, and that belongs to no cache"`
 	Cursor string            `json:"cursor,omitempty" doc:"Repeat the request with it, for the patterns without a key; absent at the end"`
 }
