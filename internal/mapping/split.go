@@ -120,11 +120,12 @@ func (m *Mapping) TuplesOf(key string) (tuples [][]string, complete bool) {
 }
 
 // FitsLoosely reports whether a key fits an adopted template only with an unusual text: one that contains the template's separator or
-// a control character, or is very long. For example, user:ann:cart:7 fits user:{name}:{id} with the name ann:cart.
+// a control character, or is very long. For example, user:ann:cart:7 fits user:{name}:{id} with the name ann:cart. It is also true
+// for a key whose hexadecimal digits have another case than in the template.
 func (m *Mapping) FitsLoosely(key string) bool {
 	tuple, t := m.match(key)
 	if t == nil || t.open {
-		return false
+		return m.matchesByHex(key) != nil
 	}
 
 	exact := *t

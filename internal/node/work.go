@@ -227,6 +227,7 @@ func (w *wiring) openCacheAside() {
 		Mappings: w.compiled,
 		Holds:    w.claims.Holds,
 		Deleted:  w.delivery.NoteUnlistedWrite,
+		Recent:   w.delivery.Recent,
 	})
 }
 

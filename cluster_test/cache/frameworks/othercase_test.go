@@ -157,3 +157,35 @@ func TestAdopt_TenCachesShareOneScan(t *testing.T) {
 		t.Errorf("Redis has examined each name %d times, want at most 3", passes)
 	}
 }
+
+func TestAdopt_EmptyResultInAnotherCaseGoesAfterItsRowIsInserted(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.exec(`USE shop; CREATE TABLE sales (id INT PRIMARY KEY, email VARCHAR(40), KEY (email)); INSERT INTO sales VALUES (1, 'bob@example.test')`)
+	w.set("sales:bob@example.test", pickle(1))
+	w.want("quiesce cache adopt sales --target cache --key 'sales:{email}'", 0)
+	w.awaitBarrier("sales", nil)
+	w.set("sales:Ann@example.test", "[]")
+	w.set("sales:Eve@example.test", "[]")
+
+	w.exec("USE shop; INSERT INTO sales VALUES (2, 'ann@example.test')")
+	w.awaitGone("sales:Ann@example.test")
+	w.wantKept("sales:Eve@example.test")
+	w.want("quiesce cache status sales", 0, "!another case")
+}
+
+func TestAdopt_UUIDInCapitalsWithoutARowIsNotDeletedUnasked(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	const own, other = "packed:0199c82c-c000-7abc-8def-0123456789ab", "packed:0199C82C-C000-7ABC-8DEF-0123456789AC"
+	w.exec("USE shop; CREATE TABLE packed (id BINARY(16) PRIMARY KEY)")
+	w.want("quiesce cache adopt packed --target cache --key 'packed:{id:uuid}' --owns-prefix", 0)
+	w.set(own, pickle(1))
+	w.set(other, "data of another program")
+
+	w.Run(t, "quiesce cache repair packed --yes")
+	w.awaitGone(own)
+	w.wantKept(other)
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
@@ -104,7 +105,7 @@ func (f *OrphanFinder) Add(ctx context.Context, keys []string) error {
 			return err
 		}
 
-		fates, err := f.fatesOf(ctx, misspelled)
+		fates, _, err := f.fatesOf(ctx, misspelled)
 		if err != nil {
 			return err
 		}
@@ -117,8 +118,9 @@ func (f *OrphanFinder) Add(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// withoutRow returns the keys that no row has. misspelled has those among them that spell a row in another way.
-func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans, misspelled []string, err error) {
+// withoutRow returns the keys that no row has. misspelled has those among them that spell a row in another way, with the
+// tuple of that row.
+func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans []string, misspelled map[string][]string, err error) {
 	var fitting []string
 	var tuples [][]string
 	for _, key := range keys {
@@ -139,6 +141,8 @@ func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans, 
 	if err != nil {
 		return nil, nil, err
 	}
+
+	misspelled = map[string][]string{}
 	for i, key := range fitting {
 		row := rows[mapping.EncodeKey(tuples[i])]
 		if !f.rows.IsOrphan(key, row) {
@@ -148,13 +152,13 @@ func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans, 
 		orphans = append(orphans, key)
 		hasRow := !compare.IsMissing(row) && row.Key != nil
 		if hasRow && f.rule.IsOtherSpelling(key, row.Key) {
-			misspelled = append(misspelled, key)
+			misspelled[key] = row.Key
 		}
 	}
 
 	elsewhere, err := f.rows.BelongElsewhere(ctx, orphans)
-	isElsewhere := func(key string) bool { return elsewhere[key] }
-	return slices.DeleteFunc(orphans, isElsewhere), slices.DeleteFunc(misspelled, isElsewhere), err
+	maps.DeleteFunc(misspelled, func(key string, _ []string) bool { return elsewhere[key] })
+	return slices.DeleteFunc(orphans, func(key string) bool { return elsewhere[key] }), misspelled, err
 }
 
 // withRowInOthers returns those of some keys for which another cache has a row.
@@ -190,16 +194,21 @@ func (f *OrphanFinder) finderOf(ctx context.Context, other Cache) (finder *Orpha
 	return f.ofOthers[other.Name], err
 }
 
-// fatesOf returns the fates of some keys that spell a row in another way. It leaves out the keys that do not count.
-func (f *OrphanFinder) fatesOf(ctx context.Context, misspelled []string) (map[string]orphan.Fate, error) {
-	values, err := f.read(ctx, misspelled)
+// fatesOf returns the fates of some keys that spell a row in another way. It leaves out the keys that do not count. absences has those
+// among them that cache an empty result.
+func (f *OrphanFinder) fatesOf(ctx context.Context, misspelled map[string][]string) (_ map[string]orphan.Fate, absences []string, err error) {
+	keys := slices.Sorted(maps.Keys(misspelled))
+	values, err := f.read(ctx, keys)
+
 	fates := map[string]orphan.Fate{}
 	for i, value := range values {
-		if fate := orphan.FateOfSpelling(f.rule, misspelled[i], value); fate != orphan.Ignore {
-			fates[misspelled[i]] = fate
+		if fate := orphan.FateOfSpelling(f.rule, keys[i], value); fate != orphan.Ignore {
+			fates[keys[i]] = fate
+		} else if orphan.IsCachedAbsence(f.rule, keys[i], value) {
+			absences = append(absences, keys[i])
 		}
 	}
-	return fates, err
+	return fates, absences, err
 }
 
 func (f *OrphanFinder) classify(ctx context.Context, keys []string) error {

@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/keyscan"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
 
@@ -18,6 +20,9 @@ import (
 // reports such a key, and deletes it if [orphan.FateOfSpelling] allows that.
 //
 // A key is only reported at the next look. Until then, it may just be the former key of a row whose case has changed.
+//
+// A cached empty result is never reported, because an application that compares exactly has rightly found no row. It is deleted if its
+// row has changed lately, and so may be younger than the key.
 
 const (
 	caseLookEvery  = 6 * time.Second
@@ -37,6 +42,9 @@ type caseScan struct {
 	lookDue  time.Time
 	finder   *OrphanFinder // nil until a key has to be looked up
 	suspects []string      // the keys that the last look has found and not deleted
+
+	// These are revisions of the state: at the beginning of this round, and of the last one whose keys have all been looked up.
+	beganAt, checkedAt uint64
 }
 
 // checkCases takes a look if one is due, and takes keys for the next ones.
@@ -49,7 +57,11 @@ func (w *watch) checkCases(ctx context.Context) []keyscan.Reader {
 		w.lookAtCases(ctx)
 	}
 
-	x.beginIfDue()
+	if x.beginIfDue() && len(x.waiting) == 0 {
+		x.checkedAt = cmp.Or(x.beganAt, w.record.Index)
+		w.Log.View(func(state *fsm.State) { x.beganAt = state.Revision() })
+	}
+
 	perSecond := uint64(keyscan.Routine)
 	if len(x.waiting) >= caseLookKeys {
 		perSecond = 0
@@ -92,7 +104,7 @@ func anyOf(set map[string]bool, n int) (some []string) {
 func (w *watch) lookAtCases(ctx context.Context) {
 	x, began, beganMs := &w.cases, time.Now(), w.Log.Now()
 	candidates := anyOf(x.waiting, caseLookKeys)
-	fates, err := w.misspelledAmong(ctx, slices.Concat(x.suspects, candidates))
+	fates, outdated, err := w.misspelledAmong(ctx, slices.Concat(x.suspects, candidates))
 	x.lookDue = time.Now().Add(max(tempo.Of(caseLookEvery), caseRestFactor*time.Since(began)))
 	if err != nil { // the deliveries report a server that does not answer
 		x.finder = nil
@@ -102,6 +114,12 @@ func (w *watch) lookAtCases(ctx context.Context) {
 	for _, key := range candidates {
 		delete(x.waiting, key)
 	}
+	if !w.deleteKeys(ctx, outdated) {
+		for _, key := range outdated {
+			x.waiting[key] = true
+		}
+	}
+
 	if len(fates) > 0 { // the application may store more such keys, so a round comes just before the next look
 		x.due = x.lookDue.Add(-time.Second)
 	}
@@ -136,27 +154,34 @@ func (w *watch) judgeCases(ctx context.Context, fates map[string]orphan.Fate, at
 	x.suspects = append(fresh, left[:min(len(left), OrphanBatchMax)]...)
 }
 
-// misspelledAmong returns the fates of those keys that spell a row in another way, and count.
-func (w *watch) misspelledAmong(ctx context.Context, keys []string) (_ map[string]orphan.Fate, err error) {
+// misspelledAmong returns the fates of those keys that spell a row in another way, and count. outdated has the empty results that
+// may be older than their rows.
+func (w *watch) misspelledAmong(ctx context.Context, keys []string) (_ map[string]orphan.Fate, outdated []string, err error) {
 	x := &w.cases
 	if x.finder == nil {
 		if x.finder, err = NewOrphanFinder(ctx, w.Rows, w.target, w.rule); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	x.finder.Others = slices.DeleteFunc(w.cachesOf(w.record.Target), func(c Cache) bool { return c.Name == w.record.Name })
 	clear(x.finder.ofOthers) // those caches may have changed
 
-	var found []string
+	found := map[string][]string{}
 	slices.Sort(keys)
 	for batch := range slices.Chunk(slices.Compact(keys), OrphanBatchMax) {
 		_, misspelled, err := x.finder.withoutRow(ctx, batch)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		found = append(found, misspelled...)
+		maps.Copy(found, misspelled)
 	}
-	return x.finder.fatesOf(ctx, found)
+
+	fates, absences, err := x.finder.fatesOf(ctx, found)
+	hasSameRow := func(key string) bool {
+		changed, isKnown := w.Recent(fsm.RowRef{Mapping: w.record.Name, PK: mapping.EncodeKey(found[key])}, x.checkedAt)
+		return isKnown && !changed
+	}
+	return fates, slices.DeleteFunc(absences, hasSameRow), err
 }
 
 // deleteKeys deletes keys by their names, and reports whether it has. An event would name a row, and so would take the keys of the
