@@ -1,30 +1,15 @@
 package outbox
 
 import (
-	"errors"
-	"strings"
 	"testing"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/mysql"
 )
 
-func TestConfig_DefaultIsValid(t *testing.T) {
+func TestDefault_BatchFitsOneStatementAndOneCommand(t *testing.T) {
 	t.Parallel()
-	if err := Default().Validate(); err != nil {
-		t.Error(err)
-	}
-}
-
-func TestConfig_EveryFaultIsReported(t *testing.T) {
-	t.Parallel()
-	err := Config{}.Validate()
-	if !errors.Is(err, ErrConfig) {
-		t.Fatalf("%v does not wrap ErrConfig", err)
-	}
-	for _, word := range []string{"batch rows", "batches", "probe rows", "call timeout", "propose timeout", "attempts", "backoff base", "breaker failures", "breaker pause", "recent rows"} {
-		if !strings.Contains(err.Error(), word) {
-			t.Errorf("nothing is said about %q in: %v", word, err)
-		}
-	}
-	if _, err := New(Config{}, Parts{}); !errors.Is(err, ErrConfig) {
-		t.Errorf("New took an empty configuration: %v", err)
+	if got, limit := Default().BatchRowsMax, min(mysql.BatchRowsMax, fsm.EventsBatchMax); got > limit {
+		t.Errorf("a batch has %d rows, want at most %d", got, limit)
 	}
 }

@@ -21,11 +21,7 @@ func (w *world) process(t testing.TB, cluster string, source outbox.Source) *out
 	}
 	t.Cleanup(func() { closeAll(t, target.Close) })
 	target.WriteAs(func() string { return cluster })
-	task, err := outbox.New(w.cfg, partsOf(w.log, source, outbox.Redis(target)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return task
+	return outbox.New(w.cfg, partsOf(w.log, source, outbox.Redis(target)))
 }
 
 // G8: a leader freezes after it has read a row, and wakes up when its successor has delivered a newer value. The key has no

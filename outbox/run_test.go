@@ -355,10 +355,7 @@ func BenchmarkDelivery(b *testing.B) {
 	w := shared(b)
 	const count = 50_000
 	w.fill(b, count)
-	task, err := outbox.New(w.cfg, w.servers)
-	if err != nil {
-		b.Fatal(err)
-	}
+	task := outbox.New(w.cfg, w.servers)
 	for b.Loop() {
 		b.StopTimer()
 		w.enqueueAll(b, count)

@@ -95,11 +95,7 @@ func (w *world) deliverSpoiled(t *testing.T, run, redisReply, mysqlReply int, fa
 	own.enqueueAll(t, spoiledRows)
 	cfg := outbox.Default()
 	cfg.BreakerOpen = 100 * time.Millisecond
-	task, err := outbox.New(cfg, partsOf(own.log, source, outbox.Redis(target)))
-	if err != nil {
-		t.Error(err)
-		return
-	}
+	task := outbox.New(cfg, partsOf(own.log, source, outbox.Redis(target)))
 	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
 	defer cancel()
 	done := make(chan error, 1)

@@ -23,12 +23,9 @@ type Task struct {
 	unlisted map[string]time.Time // by target: see NoteUnlistedWrite
 }
 
-// New returns a task. It checks the configuration; the error wraps [ErrConfig].
-func New(cfg Config, parts Parts) (*Task, error) {
-	if err := cfg.Validate(); err != nil {
-		return nil, err
-	}
-	return &Task{cfg: cfg, parts: parts, jitter: rand.Uint64N, tallies: map[string]*tally{}, unlisted: map[string]time.Time{}}, nil
+// New returns a task. It starts nothing.
+func New(cfg Config, parts Parts) *Task {
+	return &Task{cfg: cfg, parts: parts, jitter: rand.Uint64N, tallies: map[string]*tally{}, unlisted: map[string]time.Time{}}
 }
 
 // Name is the task's name in logs.

@@ -191,11 +191,7 @@ func (w *world) enqueueAll(t testing.TB, count int) {
 
 func (w *world) task(t testing.TB) *outbox.Task {
 	t.Helper()
-	task, err := outbox.New(w.cfg, w.servers)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return task
+	return outbox.New(w.cfg, w.servers)
 }
 
 // lead runs the task until the test ends or resign is called.

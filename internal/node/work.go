@@ -94,9 +94,7 @@ func (w *work) openTasks(log *replica.Replica, prober *reach.Prober, errorRates 
 	// Write changed rows to Redis, unless another cache has claimed the keys.
 	wire.openClaims()
 	wire.openCatalog()
-	if err := wire.openDelivery(); err != nil {
-		return err
-	}
+	wire.openDelivery()
 
 	// Clean up in MySQL and Redis after instances that have ended.
 	if err := wire.openReaper(); err != nil {
@@ -147,11 +145,11 @@ func (w *wiring) openClaims() {
 	}
 }
 
-func (w *wiring) openDelivery() (err error) {
+func (w *wiring) openDelivery() {
 	// No row names the keys of a query cache, so delivery invalidates them by prefix.
 	w.queryCaches = querycache.New(w.log, w.servers.targets, w.logger)
 
-	w.delivery, err = outbox.New(outbox.Default(), outbox.Parts{
+	w.delivery = outbox.New(outbox.Default(), outbox.Parts{
 		Log:             w.log,
 		Logger:          w.logger,
 		Sources:         each(w.servers.sources, func(s *mysql.Source) outbox.Source { return s }),
@@ -167,7 +165,6 @@ func (w *wiring) openDelivery() (err error) {
 		ClearPrefixes:   w.queryCaches.Clear,
 		ClearedPrefixes: w.queryCaches.Cleared,
 	})
-	return err
 }
 
 func (w *wiring) openReaper() (err error) {
