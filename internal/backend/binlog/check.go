@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"uuid"
 
 	"github.com/quiescehq/quiesce/internal/backend/address"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
@@ -123,7 +124,7 @@ func (s *Server) checkServer(ctx context.Context) serverCheck {
 
 // tryStream connects as a reader of its own, because the server would end another one with the same id.
 func (s *Server) tryStream(ctx context.Context, h Head) error {
-	d, err := s.connect(ctx, &link{}, h, h.position, rand.Uint32()|1<<31, randomUUID())
+	d, err := s.connect(ctx, &link{}, h, h.position, rand.Uint32()|1<<31, uuid.New().String())
 	if err == nil {
 		d.close()
 	}

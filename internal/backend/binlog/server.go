@@ -3,7 +3,6 @@ package binlog
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -12,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"uuid"
 
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/util/coalesce"
@@ -63,13 +63,7 @@ func Open(account mysql.Config, source *mysql.Source) (*Server, error) {
 		return nil, fmt.Errorf("binlog: %w", err)
 	}
 	source.AlsoAsk(opened.Source) // it has REPLICATION CLIENT
-	return &Server{account: opened, source: source, uuid: randomUUID()}, nil
-}
-
-func randomUUID() string {
-	b := make([]byte, 16)
-	rand.Read(b)
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	return &Server{account: opened, source: source, uuid: uuid.New().String()}, nil
 }
 
 // Reconnect replaces the connections of the account, because its address leads to another server now. The next look at the

@@ -35,12 +35,6 @@ const (
 	closedTLSHint = ", or a server that needs TLS, whose address begins with rediss://"
 )
 
-// isCrossSlot reports whether a server has refused keys of several slots, with or without ERR before that code.
-func isCrossSlot(err error) bool {
-	reply, refused := errors.AsType[redis.Error](err)
-	return refused && strings.HasPrefix(strings.TrimPrefix(reply.Error(), "ERR "), "CROSSSLOT")
-}
-
 // explain adds the cause to the error of a connection that could not be made, or that leads to another kind of server.
 func (c Config) explain(err error) error {
 	setting := cmp.Or(c.Setting, "targets."+c.Name)
@@ -61,7 +55,7 @@ func (c Config) explain(err error) error {
 	case errors.Is(err, errNoSentinel) && redis.IsAuthError(err):
 		text = fmt.Sprintf(sentinelText, setting)
 		lasting = true
-	case isCrossSlot(err) && c.Kind != Cluster:
+	case redis.HasErrorPrefix(err, "CROSSSLOT") && c.Kind != Cluster:
 		text = fmt.Sprintf(crossSlotText, setting)
 		lasting = true
 	case text == "" && closed:

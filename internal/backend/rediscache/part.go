@@ -112,7 +112,7 @@ func (p *part) eval(ctx context.Context, what string, s script, calls []*call) e
 	if errors.Is(err, errNoScript) {
 		err = fmt.Errorf("%w: %w", ErrSnooze, err)
 	}
-	if isCrossSlot(err) {
+	if redis.HasErrorPrefix(err, "CROSSSLOT") {
 		err = p.target.config.explain(err)
 	}
 	if err != nil {

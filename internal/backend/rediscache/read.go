@@ -304,7 +304,7 @@ func hashContent(flat []string, err error) (mapping.Actual, error) {
 }
 
 func otherType(err error) error {
-	if strings.HasPrefix(err.Error(), "WRONGTYPE ") {
+	if redis.HasErrorPrefix(err, "WRONGTYPE ") {
 		return errOtherType
 	}
 	return err
