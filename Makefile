@@ -12,7 +12,7 @@ ROUNDS ?= 20
 LONG = scripts/test.sh --long
 LONG_TIER = QUIESCE_TEST_TIER=long
 
-.PHONY: help check test race extras fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-capture bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale bench-wide release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling simulation abuse rehearsal nightly
+.PHONY: help check test race extras fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale bench-wide release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling simulation abuse rehearsal nightly
 
 ##@ Everyday
 
@@ -141,8 +141,6 @@ bench-shutdown: ## measure interruptions when a leader stops, grants and bulk re
 
 bench-outbox: ## measure the delay of events, inserts without a quorum, and a million pending events; BENCH=-short for half a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-outbox ./outbox && exec ../bin/bench-outbox $(BENCH)
-
-bench-capture: bench-follow # a released name, which help does not list
 
 bench-follow: ## compare cache sync with a bare follower of the binary log, and with no cache, in about half an hour; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-follow ./follow && QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec ../bin/bench-follow $(BENCH)

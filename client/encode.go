@@ -9,8 +9,7 @@ import (
 )
 
 // The two most frequent request bodies, and the answer to one of them, are encoded and decoded without encoding/json.
-// Its deep calls make the stacks of many small goroutines grow again after each garbage collection, which was half of
-// the client's cost of a lock.
+// Its deep calls make the stacks of many small goroutines grow again after each garbage collection.
 
 func appendAcquire(to []byte, a *api.AcquireLocks) []byte {
 	to = appendString(append(to, `{"session":`...), a.Session)

@@ -13,8 +13,8 @@ type ordered interface{ string | uint64 }
 // table is one ordered, copy-on-write table of the state. Values are immutable once stored.
 //
 // It is an interface because Go compiles all methods of a generic type again in each package that imports a struct with
-// such a field. Fifteen packages import State, and took twice as long to compile. Fields that every request uses have
-// the type rowTree itself, which saves an allocation per key.
+// such a field, and many packages import State. Fields that every request uses have the type rowTree itself, which saves an
+// allocation per key.
 type table[K ordered, V any] interface {
 	len() int
 	has(K) bool

@@ -133,7 +133,7 @@ func exactSpan(ms int64) string {
 	return fmt.Sprintf("%d ms", ms)
 }
 
-// tableName returns the table of a mapping as TABLE or DATABASE.TABLE.
+// sourcesOf says in which MySQL servers the table of a mapping is.
 func sourcesOf(spec *api.MappingSpec) string {
 	if len(spec.Sources) > 1 {
 		return "in the MySQL servers " + strings.Join(spec.Sources, ", ")
@@ -141,6 +141,7 @@ func sourcesOf(spec *api.MappingSpec) string {
 	return "in the MySQL server " + spec.Source
 }
 
+// tableName returns the table of a mapping as TABLE or DATABASE.TABLE.
 func tableName(spec *api.MappingSpec) string {
 	if spec.Database == "" {
 		return spec.Table

@@ -30,5 +30,5 @@
 //
 // # Not here
 //
-// The mapping that results (cacheplan), and the removal of a changed row's keys (outbox, repeat, querycache).
+// The mapping that results (plan), and the removal of a changed row's keys (outbox, repeat, querycache).
 package adopt

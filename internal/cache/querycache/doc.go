@@ -36,5 +36,5 @@
 //
 // # Not here
 //
-// What a prefix may cover (cacheplan), and the repeats (repeat).
+// What a prefix may cover (plan), and the repeats (repeat).
 package querycache
