@@ -218,13 +218,13 @@ func (w *wiring) openReconciler() (err error) {
 func (w *wiring) openCacheAside() {
 	w.repeats = repeat.New(w.log, w.servers.horizons, w.delivery.RemoveAgain, w.logger)
 	w.scout = adopt.NewScout(adopt.ScoutParts{
-		Log:      w.log,
-		Rows:     w.servers.shards,
-		Targets:  w.servers.targets,
-		Mappings: w.compiled,
-		Holds:    w.claims.Holds,
-		Deleted:  w.delivery.NoteUnlistedWrite,
-		Recent:   w.delivery.Recent,
+		Log:       w.log,
+		Rows:      w.servers.shards,
+		Targets:   w.servers.targets,
+		Mappings:  w.compiled,
+		Holds:     w.claims.Holds,
+		Deleted:   w.delivery.NoteUnlistedWrite,
+		Delivered: func(cache string) uint64 { return w.delivery.Share(cache).Delivered },
 	})
 }
 

@@ -158,21 +158,29 @@ func TestAdopt_TenCachesShareOneScan(t *testing.T) {
 	}
 }
 
-func TestAdopt_EmptyResultInAnotherCaseGoesAfterItsRowIsInserted(t *testing.T) {
+func TestAdopt_EmptyResultInAnotherCaseGoesAfterItsRowHasArrived(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	w := newWorld(t, 1, false)
-	w.exec(`USE shop; CREATE TABLE sales (id INT PRIMARY KEY, email VARCHAR(40), KEY (email)); INSERT INTO sales VALUES (1, 'bob@example.test')`)
-	w.set("sales:bob@example.test", pickle(1))
-	w.want("quiesce cache adopt sales --target cache --key 'sales:{email}'", 0)
-	w.awaitBarrier("sales", nil)
-	w.set("sales:Ann@example.test", "[]")
-	w.set("sales:Eve@example.test", "[]")
+	const insert = " VALUES (3, 'ann@example.test')"
+	for name, arrival := range map[string]string{
+		"by an INSERT":       "INSERT INTO sales" + insert,
+		"in a swapped table": "CREATE TABLE fresh LIKE sales; INSERT INTO fresh" + insert + "; RENAME TABLE sales TO former, fresh TO sales",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t, 1, false)
+			w.exec(`USE shop; CREATE TABLE sales (id INT PRIMARY KEY, email VARCHAR(40), KEY (email));
+				INSERT INTO sales VALUES (1, 'ann@example.test')`)
+			w.want("quiesce cache adopt sales --target cache --key 'sale:{id}' --key 'open:{email}'", 0)
+			w.redis.Do("SET", "open:Ann@example.test", "[]")
+			w.set("open:Eve@example.test", "[]")
 
-	w.exec("USE shop; INSERT INTO sales VALUES (2, 'ann@example.test')")
-	w.awaitGone("sales:Ann@example.test")
-	w.wantKept("sales:Eve@example.test")
-	w.want("quiesce cache status sales", 0, "!another case")
+			w.exec("USE shop; " + arrival)
+			w.awaitGone("open:Ann@example.test")
+			w.wantKept("open:Eve@example.test")
+			w.want("quiesce cache status sales", 0, "!another case")
+		})
+	}
 }
 
 func TestAdopt_UUIDInCapitalsWithoutARowIsNotDeletedUnasked(t *testing.T) {

@@ -85,7 +85,7 @@ func (w *watch) withoutOtherData(ctx context.Context, keys []string) (_ []string
 		if err != nil {
 			return nil, err
 		}
-		keys = slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(others, key) && misspelled[key] == nil })
+		keys = slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(others, key) && !slices.Contains(misspelled, key) })
 	}
 	return keys, nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
@@ -118,9 +117,8 @@ func (f *OrphanFinder) Add(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// withoutRow returns the keys that no row has. misspelled has those among them that spell a row in another way, with the
-// tuple of that row.
-func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans []string, misspelled map[string][]string, err error) {
+// withoutRow returns the keys that no row has. misspelled has those among them that spell a row in another way.
+func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans, misspelled []string, err error) {
 	var fitting []string
 	var tuples [][]string
 	for _, key := range keys {
@@ -141,8 +139,6 @@ func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans [
 	if err != nil {
 		return nil, nil, err
 	}
-
-	misspelled = map[string][]string{}
 	for i, key := range fitting {
 		row := rows[mapping.EncodeKey(tuples[i])]
 		if !f.rows.IsOrphan(key, row) {
@@ -152,13 +148,13 @@ func (f *OrphanFinder) withoutRow(ctx context.Context, keys []string) (orphans [
 		orphans = append(orphans, key)
 		hasRow := !compare.IsMissing(row) && row.Key != nil
 		if hasRow && f.rule.IsOtherSpelling(key, row.Key) {
-			misspelled[key] = row.Key
+			misspelled = append(misspelled, key)
 		}
 	}
 
 	elsewhere, err := f.rows.BelongElsewhere(ctx, orphans)
-	maps.DeleteFunc(misspelled, func(key string, _ []string) bool { return elsewhere[key] })
-	return slices.DeleteFunc(orphans, func(key string) bool { return elsewhere[key] }), misspelled, err
+	isElsewhere := func(key string) bool { return elsewhere[key] }
+	return slices.DeleteFunc(orphans, isElsewhere), slices.DeleteFunc(misspelled, isElsewhere), err
 }
 
 // withRowInOthers returns those of some keys for which another cache has a row.
@@ -196,16 +192,14 @@ func (f *OrphanFinder) finderOf(ctx context.Context, other Cache) (finder *Orpha
 
 // fatesOf returns the fates of some keys that spell a row in another way. It leaves out the keys that do not count. absences has those
 // among them that cache an empty result.
-func (f *OrphanFinder) fatesOf(ctx context.Context, misspelled map[string][]string) (_ map[string]orphan.Fate, absences []string, err error) {
-	keys := slices.Sorted(maps.Keys(misspelled))
-	values, err := f.read(ctx, keys)
-
+func (f *OrphanFinder) fatesOf(ctx context.Context, misspelled []string) (_ map[string]orphan.Fate, absences []string, err error) {
+	values, err := f.read(ctx, misspelled)
 	fates := map[string]orphan.Fate{}
 	for i, value := range values {
-		if fate := orphan.FateOfSpelling(f.rule, keys[i], value); fate != orphan.Ignore {
-			fates[keys[i]] = fate
-		} else if orphan.IsCachedAbsence(f.rule, keys[i], value) {
-			absences = append(absences, keys[i])
+		if fate := orphan.FateOfSpelling(f.rule, misspelled[i], value); fate != orphan.Ignore {
+			fates[misspelled[i]] = fate
+		} else if orphan.IsCachedAbsence(f.rule, misspelled[i], value) {
+			absences = append(absences, misspelled[i])
 		}
 	}
 	return fates, absences, err

@@ -1,7 +1,6 @@
 package adopt
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/keyscan"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
-	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
 
@@ -21,8 +19,8 @@ import (
 //
 // A key is only reported at the next look. Until then, it may just be the former key of a row whose case has changed.
 //
-// A cached empty result is never reported, because an application that compares exactly has rightly found no row. It is deleted if its
-// row has changed lately, and so may be younger than the key.
+// A cached empty result is never reported, because an application that compares exactly has rightly found no row. It is deleted if the
+// table has changed lately, because its row may then be younger than the key.
 
 const (
 	caseLookEvery  = 6 * time.Second
@@ -32,7 +30,7 @@ const (
 	// A look reads the rows of at most caseLookKeys keys, and the check wants no more keys while as many wait. If the scan goes on for
 	// other readers, the check keeps a random choice of caseWaitingMax, and later passes bring the others.
 	caseLookKeys   = 1_000
-	caseWaitingMax = 10_000
+	caseWaitingMax = 100_000
 )
 
 // caseScan is the progress of that check.
@@ -43,8 +41,22 @@ type caseScan struct {
 	finder   *OrphanFinder // nil until a key has to be looked up
 	suspects []string      // the keys that the last look has found and not deleted
 
-	// These are revisions of the state: at the beginning of this round, and of the last one whose keys have all been looked up.
-	beganAt, checkedAt uint64
+	// These are from the beginning of this round, and of the last one whose keys have all been looked up.
+	atBeginning, checked tableActivity
+}
+
+// tableActivity changes whenever a table may have got new rows.
+type tableActivity struct {
+	deliveries uint64
+	repair     uint64 // the last one, which stands for the changes that were missed
+}
+
+func (w *watch) activity() tableActivity {
+	now := tableActivity{deliveries: w.Delivered(w.record.Name)}
+	if last := w.record.Compared; last != nil && last.Repaired {
+		now.repair = last.Reconciliation
+	}
+	return now
 }
 
 // checkCases takes a look if one is due, and takes keys for the next ones.
@@ -58,8 +70,7 @@ func (w *watch) checkCases(ctx context.Context) []keyscan.Reader {
 	}
 
 	if x.beginIfDue() && len(x.waiting) == 0 {
-		x.checkedAt = cmp.Or(x.beganAt, w.record.Index)
-		w.Log.View(func(state *fsm.State) { x.beganAt = state.Revision() })
+		x.checked, x.atBeginning = x.atBeginning, w.activity()
 	}
 
 	perSecond := uint64(keyscan.Routine)
@@ -104,7 +115,7 @@ func anyOf(set map[string]bool, n int) (some []string) {
 func (w *watch) lookAtCases(ctx context.Context) {
 	x, began, beganMs := &w.cases, time.Now(), w.Log.Now()
 	candidates := anyOf(x.waiting, caseLookKeys)
-	fates, outdated, err := w.misspelledAmong(ctx, slices.Concat(x.suspects, candidates))
+	fates, absences, err := w.misspelledAmong(ctx, slices.Concat(x.suspects, candidates))
 	x.lookDue = time.Now().Add(max(tempo.Of(caseLookEvery), caseRestFactor*time.Since(began)))
 	if err != nil { // the deliveries report a server that does not answer
 		x.finder = nil
@@ -114,8 +125,8 @@ func (w *watch) lookAtCases(ctx context.Context) {
 	for _, key := range candidates {
 		delete(x.waiting, key)
 	}
-	if !w.deleteKeys(ctx, outdated) {
-		for _, key := range outdated {
+	if w.activity() != x.checked && !w.deleteKeys(ctx, absences) {
+		for _, key := range absences {
 			x.waiting[key] = true
 		}
 	}
@@ -154,9 +165,9 @@ func (w *watch) judgeCases(ctx context.Context, fates map[string]orphan.Fate, at
 	x.suspects = append(fresh, left[:min(len(left), OrphanBatchMax)]...)
 }
 
-// misspelledAmong returns the fates of those keys that spell a row in another way, and count. outdated has the empty results that
-// may be older than their rows.
-func (w *watch) misspelledAmong(ctx context.Context, keys []string) (_ map[string]orphan.Fate, outdated []string, err error) {
+// misspelledAmong returns the fates of those keys that spell a row in another way, and count. absences has the empty results among
+// the others.
+func (w *watch) misspelledAmong(ctx context.Context, keys []string) (_ map[string]orphan.Fate, absences []string, err error) {
 	x := &w.cases
 	if x.finder == nil {
 		if x.finder, err = NewOrphanFinder(ctx, w.Rows, w.target, w.rule); err != nil {
@@ -166,22 +177,16 @@ func (w *watch) misspelledAmong(ctx context.Context, keys []string) (_ map[strin
 	x.finder.Others = slices.DeleteFunc(w.cachesOf(w.record.Target), func(c Cache) bool { return c.Name == w.record.Name })
 	clear(x.finder.ofOthers) // those caches may have changed
 
-	found := map[string][]string{}
+	var found []string
 	slices.Sort(keys)
 	for batch := range slices.Chunk(slices.Compact(keys), OrphanBatchMax) {
 		_, misspelled, err := x.finder.withoutRow(ctx, batch)
 		if err != nil {
 			return nil, nil, err
 		}
-		maps.Copy(found, misspelled)
+		found = append(found, misspelled...)
 	}
-
-	fates, absences, err := x.finder.fatesOf(ctx, found)
-	hasSameRow := func(key string) bool {
-		changed, isKnown := w.Recent(fsm.RowRef{Mapping: w.record.Name, PK: mapping.EncodeKey(found[key])}, x.checkedAt)
-		return isKnown && !changed
-	}
-	return fates, slices.DeleteFunc(absences, hasSameRow), err
+	return x.finder.fatesOf(ctx, found)
 }
 
 // deleteKeys deletes keys by their names, and reports whether it has. An event would name a row, and so would take the keys of the

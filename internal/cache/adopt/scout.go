@@ -35,8 +35,8 @@ type ScoutParts struct {
 	Holds func(fsm.Mapping) bool
 	// Deleted is called after keys of a target were deleted without an event.
 	Deleted func(target string)
-	// Recent reports whether a change of a row was delivered after a revision of the state, and whether that is still known.
-	Recent func(row fsm.RowRef, sinceRevision uint64) (changed, isKnown bool)
+	// Delivered returns how many changes of a cache this node has delivered.
+	Delivered func(cache string) uint64
 }
 
 // Scout checks the keys of the caches that readers fill. Its methods other than [Scout.Readers] may be called from any goroutine,
