@@ -15,8 +15,9 @@ const (
 	waitCountsAfter = 10 * time.Second // well before MySQL's default timeout of 50 s for a row lock
 	waitsAskedEvery = 2 * time.Second
 
-	// rowWaitKeptFor bridges the time between a waiter's timeout and its next long wait, as long as the suspects are still open.
-	rowWaitKeptFor = 30 * time.Second
+	// A session that gives up and tries again within these times counts as waiting on, as long as the suspects are still open.
+	rowRetriedWithin   = 30 * time.Second
+	tableRetriedWithin = 10 * time.Second
 
 	suspectsMax = 3
 )
@@ -41,39 +42,59 @@ type Suspect struct {
 
 // waitWatch has what a watcher remembers about waits.
 type waitWatch struct {
-	askedAt    time.Time
-	firstSeen  map[uint64]time.Time // of each connection that waited outside InnoDB at the last look
-	timeouts   timeoutSeries
-	row, table Wait
-	rowSeenAt  time.Time
+	askedAt   time.Time
+	firstSeen map[uint64]time.Time // of each connection that waited outside InnoDB at the last look
+	timeouts  uint64               // the server's count of row lock timeouts, when it was last asked
+	probedAt  time.Time            // when the probe of a fence was last seen to wait, whose timeouts are in that count
+
+	row, table waitReport
 }
 
-// timeoutSeries follows the server's count of lock timeouts. A writer that gives up after a second and tries again never waits long,
-// but it keeps that count rising, which ordinary contention does not.
-type timeoutSeries struct {
-	count       uint64
-	first, last time.Time // of the looks at which it had risen
+// waitReport is the report on one kind of lock.
+type waitReport struct {
+	Wait
+	seenAt time.Time
+
+	// A session that gives up after a few seconds and tries again never waits long. These are the looks that have seen signs of one.
+	firstRetry, lastRetry time.Time
 }
 
-// note takes the present count, and returns for how long it has kept rising.
-func (s *timeoutSeries) note(count uint64, now time.Time) time.Duration {
-	if now.Sub(s.last) > waitCountsAfter {
-		s.first, s.last = time.Time{}, time.Time{}
+// noteRetry takes the result of a look, and returns for how long there have been signs of retries without a longer gap.
+func (r *waitReport) noteRetry(isSeen bool, now time.Time, gap time.Duration) time.Duration {
+	if now.Sub(r.lastRetry) > gap {
+		r.firstRetry, r.lastRetry = time.Time{}, time.Time{}
 	}
-	if count > s.count {
-		s.first, s.last = cmp.Or(s.first, now), now
+	if isSeen {
+		r.firstRetry, r.lastRetry = cmp.Or(r.firstRetry, now), now
 	}
-	s.count = count
-	return s.last.Sub(s.first)
+	return r.lastRetry.Sub(r.firstRetry)
+}
+
+// update takes what a look has found. Without a wait, the former one stands for the gap before the next retry, unless a suspect has ended.
+func (r *waitReport) update(found Wait, open []mysql.Transaction, now time.Time, gap time.Duration) {
+	hasEnded := func(s Suspect) bool {
+		return !slices.ContainsFunc(open, func(t mysql.Transaction) bool { return keyOf(t) == keyOf(s.Transaction) })
+	}
+
+	switch {
+	case found.Sessions > 0:
+		r.Wait, r.seenAt = found, now
+	case r.Sessions == 0:
+	case len(r.Suspects) == 0, slices.ContainsFunc(r.Suspects, hasEnded), now.Sub(r.seenAt) > gap:
+		*r = waitReport{}
+	}
 }
 
 func (v *waitWatch) reports() []Wait {
-	return slices.DeleteFunc([]Wait{v.table, v.row}, func(w Wait) bool { return w.Sessions == 0 })
+	return slices.DeleteFunc([]Wait{v.table.Wait, v.row.Wait}, func(w Wait) bool { return w.Sessions == 0 })
 }
 
 // lookAtWaits updates the reports, unless they are recent.
 func (w *watcher) lookAtWaits(ctx context.Context, reading mysql.Reading) error {
 	now := time.Now()
+	if slices.ContainsFunc(reading.Transactions, func(t mysql.Transaction) bool { return t.IsProbe }) {
+		w.waits.probedAt = now
+	}
 	if now.Sub(w.waits.askedAt) < waitsAskedEvery {
 		return nil
 	}
@@ -110,42 +131,68 @@ func (w *watcher) lookAtTableWaits(ctx context.Context, open []mysql.Transaction
 		}
 	}
 
-	if report.Sessions > 0 {
-		report.Advice = w.reader.HowToFindHolder(false)
-		report.Suspects = w.oldestOf(open, func(t mysql.Transaction) bool { return firstSeen[t.Thread].IsZero() })
+	report.Advice = w.reader.HowToFindHolder(false)
+	report.Suspects = w.oldestOf(open, func(t mysql.Transaction) bool { return firstSeen[t.Thread].IsZero() })
+
+	// Short waits add up only while a transaction is old enough to have caused them all.
+	isStalled := len(report.Suspects) > 0 && slices.ContainsFunc(waits, func(wait mysql.TableWait) bool { return wait.Time >= time.Second })
+	if retriedFor := w.waits.table.noteRetry(isStalled, now, tableRetriedWithin); isStalled && retriedFor >= waitCountsAfter {
+		report.Sessions, report.Longest = len(waits), max(report.Longest, retriedFor)
+		report.State = cmp.Or(report.State, waits[0].State)
 	}
-	w.waits.firstSeen, w.waits.table = firstSeen, report
+
+	w.waits.firstSeen = firstSeen
+	w.waits.table.update(report, open, now, tableRetriedWithin)
 	return nil
 }
 
 func (w *watcher) lookAtRowWaits(ctx context.Context, open []mysql.Transaction, now time.Time) error {
+	report, err := w.findRowWait(ctx, open, now)
+	if err == nil {
+		w.waits.row.update(report, open, now, rowRetriedWithin)
+	}
+	return err
+}
+
+func (w *watcher) findRowWait(ctx context.Context, open []mysql.Transaction, now time.Time) (Wait, error) {
 	waiters := slices.DeleteFunc(slices.Clone(open), func(t mysql.Transaction) bool { return t.State != mysql.StateLockWait || t.IsProbe })
-	var retriedFor time.Duration
-	if len(waiters) > 0 {
-		count, err := w.reader.LockTimeouts(ctx)
-		if err != nil {
-			return err
-		}
-		retriedFor = w.waits.timeouts.note(count, now)
-	}
-
-	waiters = slices.DeleteFunc(waiters, func(t mysql.Transaction) bool { return max(t.Waited, retriedFor) < waitCountsAfter })
 	if len(waiters) == 0 {
-		hasEnded := func(s Suspect) bool {
-			return !slices.ContainsFunc(open, func(t mysql.Transaction) bool { return keyOf(t) == keyOf(s.Transaction) })
-		}
-		suspects := w.waits.row.Suspects
-		if len(suspects) == 0 || slices.ContainsFunc(suspects, hasEnded) || now.Sub(w.waits.rowSeenAt) > rowWaitKeptFor {
-			w.waits.row = Wait{}
-		}
-		return nil
+		return Wait{}, nil
 	}
 
+	// Retries keep the count of timeouts rising, which ordinary contention does not.
+	count, err := w.reader.LockTimeouts(ctx)
+	if err != nil {
+		return Wait{}, err
+	}
+	retriedFor := w.waits.row.noteRetry(count > w.waits.timeouts, now, rowRetriedWithin)
+	w.waits.timeouts = count
+
+	long := slices.DeleteFunc(slices.Clone(waiters), func(t mysql.Transaction) bool { return t.Waited < waitCountsAfter })
+	if len(long) == 0 && retriedFor < waitCountsAfter {
+		return Wait{}, nil
+	}
 	blockers, err := w.reader.RowLockWaits(ctx)
 	if err != nil {
-		return err
+		return Wait{}, err
 	}
-	report := Wait{Sessions: len(waiters), Longest: retriedFor}
+	if len(long) > 0 {
+		return w.describeRowWait(long, open, blockers), nil
+	}
+
+	// That count is the whole server's. So it is put down to these waiters only if they wait for an old transaction, or may do so.
+	report := w.describeRowWait(waiters, open, blockers)
+	isGuess := report.Advice != ""
+	if len(report.Suspects) == 0 || (isGuess && (len(blockers) > 0 || now.Sub(w.waits.probedAt) < rowRetriedWithin)) {
+		return Wait{}, nil
+	}
+	report.Longest = min(retriedFor, report.Suspects[0].Age)
+	return report, nil
+}
+
+// describeRowWait returns the report on some waiters, with their holders if the server names them, and otherwise with candidates.
+func (w *watcher) describeRowWait(waiters, open []mysql.Transaction, blockers map[string][]string) Wait {
+	report := Wait{Sessions: len(waiters)}
 	for _, t := range waiters {
 		report.Longest = max(report.Longest, t.Waited)
 	}
@@ -159,8 +206,7 @@ func (w *watcher) lookAtRowWaits(ctx context.Context, open []mysql.Transaction, 
 		report.Advice = w.reader.HowToFindHolder(true)
 		report.Suspects = w.oldestOf(open, func(t mysql.Transaction) bool { return t.State != mysql.StateLockWait && hasRowLocks(t) })
 	}
-	w.waits.row, w.waits.rowSeenAt = report, now
-	return nil
+	return report
 }
 
 func hasRowLocks(t mysql.Transaction) bool { return t.RowsLocked+t.RowsModified > 0 }

@@ -75,6 +75,13 @@ func (w waitWorld) keepTrying(statements ...string) {
 	})
 }
 
+// heatRow makes some sessions wait briefly for the first row all the time.
+func (w waitWorld) heatRow() {
+	for range 4 {
+		w.keepTrying("BEGIN", "UPDATE stock SET n = n + 1 WHERE id = 1", "DO SLEEP(0.1)", "COMMIT")
+	}
+}
+
 func (w waitWorld) waits() []Wait { return w.task.Status().Sources[0].Waits }
 
 func (w waitWorld) awaitWait(fits func(Wait) bool) (found Wait) {
@@ -112,6 +119,7 @@ func TestWaits_NameTheHolderOfARowOnlyIfTheServerDoes(t *testing.T) {
 	t.Parallel()
 	for name, writer := range map[string][]string{
 		"one long wait": {"UPDATE stock SET n = 2 WHERE id = 1"},
+		"rare retries":  {"SET innodb_lock_wait_timeout = 4", "UPDATE stock SET n = 2 WHERE id = 1", "DO SLEEP(10)"},
 		"retries":       {"SET innodb_lock_wait_timeout = 1", "UPDATE stock SET n = 2 WHERE id = 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -155,12 +163,17 @@ func TestWaits_OutsideInnoDBHaveOnlyCandidates(t *testing.T) {
 		"a migration with a long comment": {[]string{"BEGIN", "SELECT * FROM stock"}, "/* " + strings.Repeat("why ", 200) + "*/ ALTER TABLE stock FORCE", true},
 		"a holder that has read no row":   {[]string{"BEGIN", "SELECT * FROM stock LIMIT 0"}, "ALTER TABLE stock FORCE", false},
 		"a backup's global lock":          {[]string{"FLUSH TABLES WITH READ LOCK"}, "UPDATE stock SET n = 2", false},
+		"a migration that retries":        {[]string{"BEGIN", "SELECT * FROM stock"}, "ALTER TABLE stock FORCE", true},
 		"a locked table":                  {[]string{"LOCK TABLES stock WRITE"}, "SELECT * FROM stock", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWaitWorld(t)
 			holder := w.session(c.holder...)
-			w.keepTrying(c.waiter, "DO SLEEP(0.1)")
+			if name == "a migration that retries" {
+				w.keepTrying("SET lock_wait_timeout = 3", c.waiter, "DO SLEEP(3)")
+			} else {
+				w.keepTrying(c.waiter, "DO SLEEP(0.1)")
+			}
 
 			wait := w.awaitWait(anyWait)
 			hasHolder := slices.ContainsFunc(wait.Suspects, func(s Suspect) bool { return s.Waiters > 0 })
@@ -188,13 +201,17 @@ func TestWaits_ThatAreHarmlessAreNotReported(t *testing.T) {
 			}
 			w.Cleanup(func() { _ = outbox.Close() })
 			w.repeat(func(ctx context.Context, _ *sql.DB) { _, _ = outbox.Probe(ctx, "f") })
+			w.heatRow()
+		},
+		"a hot row beside timeouts of young transactions": func(w waitWorld) {
+			w.heatRow()
+			w.keepTrying("BEGIN", "UPDATE stock SET n = 1 WHERE id = 2", "DO SLEEP(3)", "COMMIT")
+			w.keepTrying("SET innodb_lock_wait_timeout = 1", "UPDATE stock SET n = 2 WHERE id = 2")
 		},
 		"a hot row beside a batch job, and a standby": func(w waitWorld) {
 			w.session("BEGIN", "UPDATE stock SET n = 1 WHERE id = 2", "DO GET_LOCK('leader', 0)")
 			w.keepTrying("DO GET_LOCK('leader', 600)")
-			for range 4 {
-				w.keepTrying("BEGIN", "UPDATE stock SET n = n + 1 WHERE id = 1", "DO SLEEP(0.1)", "COMMIT")
-			}
+			w.heatRow()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
