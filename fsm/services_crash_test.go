@@ -280,6 +280,20 @@ func TestCrashLoop_EndsOnlyWhenAnInstanceHasLivedOrAPersonHasActed(t *testing.T)
 		{"an instance has only just started", true, func(s *State) { join(t, s, 20); pass(s, 59_000) }},
 		{"an instance has lived", false, func(s *State) { join(t, s, 20); pass(s, 60_000) }},
 		{"a job has ended in order", false, func(s *State) { join(t, s, 20); finish(t, s, "i20") }},
+		{"a mended instance is stopped", false, func(s *State) {
+			join(t, s, 20)
+			must(t, s, DrainInstance{ID: "i20", Intent: IntentRestart})
+			finish(t, s, "i20")
+		}},
+		{"another worker recycles", true, func(s *State) {
+			join(t, s, 30)
+			pass(s, 1000)
+			crash(s, 20, 1000)
+			finish(t, s, "i30")
+			join(t, s, 130)
+			pass(s, 1000)
+			finish(t, s, "i130")
+		}},
 		{"the service is shut down", false, func(s *State) {
 			must(t, s, started(RolloutRules{Services: []string{"svc"}, Intent: RolloutShutdown, AllowZero: true}))
 		}},

@@ -117,8 +117,16 @@ func (s *services) hasRecovered(service string, series Deaths, now uint64) bool 
 			return lived >= instanceKeepMs
 		}
 
-		hasFinished := v.State == InstanceLeft && !v.hasDied() && (v.Ticket == 0 || v.Intent == IntentRemove)
-		return (hasFinished && v.EndedAt > series.EndedAt) || lived >= max(crashLoopLifeMs, 2*(series.EndedAt-series.StartedAt))
+		hasFinished := v.State == InstanceLeft && !v.hasDied() && v.EndedAt > series.EndedAt && !s.isOtherWorker(v, series)
+		return hasFinished || lived >= max(crashLoopLifeMs, 2*(series.EndedAt-series.StartedAt))
+	})
+}
+
+// isOtherWorker reports whether an instance has a name under which an earlier one has run without dying. Such a worker is not the one
+// that the loop is about.
+func (s *services) isOtherWorker(v *Instance, series Deaths) bool {
+	return v.Name != series.Name && slices.ContainsFunc(s.ended[v.Service], func(former *Instance) bool {
+		return former.Name == v.Name && !former.hasDied() && former.History[0].At <= series.StartedAt
 	})
 }
 
