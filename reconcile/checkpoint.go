@@ -52,11 +52,17 @@ func (p *reconciliation) allowance() func(*stretch) bool {
 	sofar := p.logged
 	return func(s *stretch) bool {
 		sofar.Counts.Rows += s.tally.counts.Rows
-		if s.repair != repairKeys || p.logged.Mode == fsm.ReconciliationDryRun {
+		if s.repair == repairNone || s.repair == repairFill || p.logged.Mode == fsm.ReconciliationDryRun {
+			return true
+		}
+
+		isAllowed := sofar.Counts.Repaired-sofar.Filled < sofar.Allowance()
+		if !isAllowed && s.repair == repairIfAllowed {
+			s.repair = repairNone
 			return true
 		}
 		sofar.Counts.Repaired++
-		return sofar.Counts.Repaired-sofar.Filled <= sofar.Allowance()
+		return isAllowed
 	}
 }
 

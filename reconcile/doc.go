@@ -64,7 +64,8 @@
 //   - Mode invalidate enqueues nothing for a row without a key. (TestTask_InvalidateRemovesWhatDiffers)
 //   - hot means no verdict; such rows are in neither sum. The row differed while one of its events was pending or
 //     announced, or while the relay was paused or needed longer than RelayWait; or it changed during three looks, or
-//     disappeared. Unless a schedule has begun it, a repair still enqueues each such row for which it knows of no change.
+//     disappeared. Unless a schedule has begun it, a repair still enqueues each such row for which it knows of no change,
+//     up to its cap.
 //   - In a mapping of mode invalidate, only the templates under compare have values that can be read. A reconciliation
 //     compares those by their meaning and leaves the other keys alone; without any, it fails or checks only orphan keys.
 //     In mode invalidate, and after missed changes, it instead counts every key as stale that is not provably right, shows

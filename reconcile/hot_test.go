@@ -177,3 +177,17 @@ func TestTask_NeededReconciliationRepairsWhatTheRelayLeavesOpen(t *testing.T) {
 		})
 	}
 }
+
+func TestTask_RowsWithoutAVerdictCauseNoQuestion(t *testing.T) {
+	t.Parallel()
+	const rows, planted, limit = 1_000, 20, 5
+	w := newWorld(t, rows, nil)
+	w.unlink(0, rows, rows/planted)
+	w.config.RelayWait = 50 * time.Millisecond
+	w.lead(w.task(func(p *Parts) { p.Relays = newStuckRelay() }))
+
+	p := w.ended(w.start(fsm.ReconciliationRewrite, limit, 0))
+	if p.State != fsm.ReconciliationDone || p.Counts.Repaired != limit {
+		t.Errorf("got %s with %+v, want it done with %d repairs", p.State, p.Counts, limit)
+	}
+}

@@ -172,10 +172,11 @@ func (p *reconciliation) suspect(s *stretch, tuple []string, ref fsm.RowRef, unc
 			// While the reader of changes is paused or behind, a row is in flight although no event may ever come for it.
 			p.unproven = p.unproven || !seen.HasChange()
 			isAskedFor := p.logged.Slot == 0 && p.logged.Mode != fsm.ReconciliationDryRun // a schedule would look again, but a person relies on it
-			wouldPassUnproven := (p.endsDoubt || isAskedFor) && !seen.HasChange()
-			if p.needed() || wouldPassUnproven {
-				s.found = &ref
-				s.repair = repairKeys
+			switch {
+			case p.needed(), p.endsDoubt && !seen.HasChange():
+				s.found, s.repair = &ref, repairKeys
+			case isAskedFor && !seen.HasChange():
+				s.found, s.repair = &ref, repairIfAllowed
 			}
 			return
 		}

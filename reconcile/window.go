@@ -125,6 +125,7 @@ const (
 	repairNone repair = iota // nothing needs to be removed
 	repairFill               // write an absent key, or the same value again, which overwrites nothing
 	repairKeys
+	repairIfAllowed // the row has no verdict, so it is no reason to ask for an approval
 )
 
 // window has the compared rows that are not logged yet, in the order of the table.
