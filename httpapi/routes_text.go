@@ -539,7 +539,7 @@ If there are more differences than the cap, the reconciliation waits for approva
 		"Up to 100, with both values.",
 		api.CodeReconciliationNotFound),
 	"reconciliations.orphans": doc("List all keys without a row",
-		"Scans Redis page by page, by the rules of the reconciliation. While that asks about such keys, it lists only those that an approval would delete.",
+		"Scans Redis page by page, by the rules of the reconciliation. An approval deletes only those that are not marked as spared.",
 		api.CodeReconciliationNotFound, api.CodeVersionMismatch, api.CodeTargetUnreachable),
 	"reconciliations.list": doc("List reconciliations",
 		"In the order in which they began.",

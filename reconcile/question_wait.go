@@ -213,20 +213,29 @@ func (p *reconciliation) keyPage(ctx context.Context, at fsm.KeyCursor, perSecon
 	return keys, fsm.KeyCursor{Life: scanner.Life, Cursor: scanner.Cursor}, err
 }
 
+// Orphan is a key without a row.
+type Orphan struct {
+	compare.Orphan
+	IsSpared bool // the reconciliation asks about such keys, but an approval would not cover this one
+}
+
 // Orphans returns a page of the keys that have no row now, by the rules of a reconciliation. The first page has the zero cursor, and the
-// last one returns a Cursor of 0. During a question, it returns only the keys that an approval would cover. It only works while this
-// node leads, and retries failures until ctx ends.
-func (t *Task) Orphans(ctx context.Context, record fsm.Reconciliation, at fsm.KeyCursor) ([]compare.Orphan, fsm.KeyCursor, error) {
+// last one returns a Cursor of 0. It only works while this node leads, and retries failures until ctx ends.
+func (t *Task) Orphans(ctx context.Context, record fsm.Reconciliation, at fsm.KeyCursor) (keys []Orphan, next fsm.KeyCursor, err error) {
 	p, err := t.orphanReader(ctx, record)
 	if err != nil {
 		return nil, at, err
 	}
 
-	found, next, err := p.orphanPage(ctx, at, 0)
+	var listed *listing
 	if asksAboutOrphans(record) {
 		p.memory = t.memoryOf(record.ID)
-		listed := p.presentApproval().listed
-		found = slices.DeleteFunc(found, func(x compare.Orphan) bool { return !listed.has(x.Key) })
+		listed = p.presentApproval().listed
 	}
-	return found, next, err
+
+	found, next, err := p.orphanPage(ctx, at, 0)
+	for _, x := range found {
+		keys = append(keys, Orphan{Orphan: x, IsSpared: listed != nil && !listed.has(x.Key)})
+	}
+	return keys, next, err
 }

@@ -11,4 +11,5 @@ type Orphan struct {
 	Key     string `json:"key"`
 	Content string `json:"content" doc:"For a string: number, JSON, text or binary. Otherwise its Redis type"`
 	TTLMs   uint64 `json:"ttl_ms,omitempty" doc:"Absent if it has no expiry"`
+	Spared  bool   `json:"spared,omitempty" doc:"The reconciliation awaits an approval, which would not delete this key"`
 }

@@ -78,6 +78,9 @@ func (c *cli) showOrphans(ctx context.Context, p api.Reconciliation) error {
 
 		expiring, permanent := countsByKind.Count()
 		fmt.Fprintf(w, "\n%s without a row: %d without an expiry, %d with one\n", text.Count(expiring+permanent, "key"), permanent, expiring)
+		if atStake := slices.DeleteFunc(slices.Clone(found), func(x api.Orphan) bool { return x.Spared }); len(atStake) < len(found) {
+			fmt.Fprintf(w, "The next approval deletes only %d of them. With -o json, the others are marked as spared.\n", len(atStake))
+		}
 		writeChoices(w, p)
 	})
 }

@@ -50,7 +50,7 @@ func (p *present) Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.Key
 	found, next, err := w.reconciliations.task.Orphans(ctx, of, at)
 	for _, x := range found {
 		kind := orphan.KindOf(x.Value)
-		key := api.Orphan{Key: x.Key, Content: kind.Content}
+		key := api.Orphan{Key: x.Key, Content: kind.Content, Spared: x.IsSpared}
 		if kind.Expires {
 			key.TTLMs = uint64(max(1, x.Value.TTLMillis))
 		}

@@ -34,7 +34,8 @@ func orphans(r *reader) data {
 			return nil
 		}
 
-		listed.Keys, listed.Cursor = append(listed.Keys, page.Keys...), page.Cursor
+		atStake := slices.DeleteFunc(page.Keys, func(x api.Orphan) bool { return x.Spared })
+		listed.Keys, listed.Cursor = append(listed.Keys, atStake...), page.Cursor
 		if listed.Cursor == "" || len(listed.Keys) >= orphansShownMin || time.Since(began) > orphansReadFor {
 			break
 		}

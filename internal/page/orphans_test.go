@@ -9,9 +9,9 @@ import (
 func TestOrphans_AreShownWithBothAnswersBeforeAnyDeletion(t *testing.T) {
 	t.Parallel()
 	const question = `{"id":7,"index":41,"mapping":"a","mode":"invalidate","state":"awaiting_approval","approval_for":"orphans"}`
-	answers := map[string]string{"/v1/reconciliations/7": question, "/v1/reconciliations/7/orphans": `{"keys":[{"key":"<b>:1"}]}`}
+	answers := map[string]string{"/v1/reconciliations/7": question, "/v1/reconciliations/7/orphans": `{"keys":[{"key":"<b>:1"},{"key":"spared:2","spared":true}]}`}
 	wantTexts(t, answers, "reconciliation?id=7", `href="orphans?id=7"`, `!value="delete-orphans"`)
-	wantTexts(t, answers, "orphans?id=7", "&lt;b&gt;:1", `value="delete-orphans"`, `name="number" value="41"`, `value="keep-orphans"`,
+	wantTexts(t, answers, "orphans?id=7", "&lt;b&gt;:1", "!spared:2", `value="delete-orphans"`, `name="number" value="41"`, `value="keep-orphans"`,
 		`href="reconciliation?id=7"`)
 
 	answers["/v1/reconciliations/7"] = `{"id":7,"mapping":"a","state":"done","keys":{"removed":301,"kept":2}}`
