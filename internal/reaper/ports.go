@@ -15,7 +15,6 @@ type Reader interface {
 	Read(ctx context.Context, statementsFrom time.Duration) (mysql.Reading, error)
 	Processes(ctx context.Context, threads []uint64) (map[uint64]mysql.Process, error)
 	TableWaits(ctx context.Context) ([]mysql.TableWait, error)
-	LockTimeouts(ctx context.Context) (uint64, error)
 	RowLockWaits(ctx context.Context) (map[string][]string, error)
 	HowToFindHolder(ofRow bool) string
 	Kill(ctx context.Context, reading mysql.Reading, seen []mysql.Seen) ([]mysql.KillOutcome, error)

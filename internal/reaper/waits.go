@@ -1,7 +1,6 @@
 package reaper
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -15,9 +14,8 @@ const (
 	waitCountsAfter = 10 * time.Second // well before MySQL's default timeout of 50 s for a row lock
 	waitsAskedEvery = 2 * time.Second
 
-	// A session that gives up and tries again within these times counts as waiting on, as long as the suspects are still open.
-	rowRetriedWithin   = 30 * time.Second
-	tableRetriedWithin = 10 * time.Second
+	// A session that gives up and tries again within this time counts as waiting on, as long as the suspects are still open.
+	retriedWithin = 30 * time.Second
 
 	suspectsMax = 3
 )
@@ -44,8 +42,6 @@ type Suspect struct {
 type waitWatch struct {
 	askedAt   time.Time
 	firstSeen map[uint64]time.Time // of each connection that waited outside InnoDB at the last look
-	timeouts  uint64               // the server's count of row lock timeouts, when it was last asked
-	probedAt  time.Time            // when the probe of a fence was last seen to wait, whose timeouts are in that count
 
 	row, table waitReport
 }
@@ -55,23 +51,37 @@ type waitReport struct {
 	Wait
 	seenAt time.Time
 
-	// A session that gives up after a few seconds and tries again never waits long. These are the looks that have seen signs of one.
+	// A session that gives up after a few seconds and tries again never waits long. But it is seen behind the same transaction again.
+	behind                key
 	firstRetry, lastRetry time.Time
 }
 
-// noteRetry takes the result of a look, and returns for how long there have been signs of retries without a longer gap.
-func (r *waitReport) noteRetry(isSeen bool, now time.Time, gap time.Duration) time.Duration {
-	if now.Sub(r.lastRetry) > gap {
-		r.firstRetry, r.lastRetry = time.Time{}, time.Time{}
+// noteShortWait takes a wait that only its suspects can have caused. It returns that wait if such waits have gone on for long.
+func (r *waitReport) noteShortWait(found Wait, now time.Time) Wait {
+	if len(found.Suspects) == 0 {
+		return Wait{}
 	}
-	if isSeen {
-		r.firstRetry, r.lastRetry = cmp.Or(r.firstRetry, now), now
+
+	if oldest := keyOf(found.Suspects[0].Transaction); oldest != r.behind || now.Sub(r.lastRetry) > retriedWithin {
+		r.behind, r.firstRetry = oldest, now
 	}
-	return r.lastRetry.Sub(r.firstRetry)
+	r.lastRetry = now
+	if found.Longest = now.Sub(r.firstRetry); found.Longest < waitCountsAfter {
+		return Wait{}
+	}
+	return found
+}
+
+// mayWaitForYoung reports whether a transaction that is not old may be the one for which a session has waited so long. The server
+// counts whole seconds.
+func mayWaitForYoung(waited time.Duration, open []mysql.Transaction, mayHold func(mysql.Transaction) bool) bool {
+	return slices.ContainsFunc(open, func(t mysql.Transaction) bool {
+		return mayHold(t) && t.Age < waitCountsAfter && t.Age+time.Second >= waited
+	})
 }
 
 // update takes what a look has found. Without a wait, the former one stands for the gap before the next retry, unless a suspect has ended.
-func (r *waitReport) update(found Wait, open []mysql.Transaction, now time.Time, gap time.Duration) {
+func (r *waitReport) update(found Wait, open []mysql.Transaction, now time.Time) {
 	hasEnded := func(s Suspect) bool {
 		return !slices.ContainsFunc(open, func(t mysql.Transaction) bool { return keyOf(t) == keyOf(s.Transaction) })
 	}
@@ -80,7 +90,7 @@ func (r *waitReport) update(found Wait, open []mysql.Transaction, now time.Time,
 	case found.Sessions > 0:
 		r.Wait, r.seenAt = found, now
 	case r.Sessions == 0:
-	case len(r.Suspects) == 0, slices.ContainsFunc(r.Suspects, hasEnded), now.Sub(r.seenAt) > gap:
+	case len(r.Suspects) == 0, slices.ContainsFunc(r.Suspects, hasEnded), now.Sub(r.seenAt) > retriedWithin:
 		*r = waitReport{}
 	}
 }
@@ -92,9 +102,6 @@ func (v *waitWatch) reports() []Wait {
 // lookAtWaits updates the reports, unless they are recent.
 func (w *watcher) lookAtWaits(ctx context.Context, reading mysql.Reading) error {
 	now := time.Now()
-	if slices.ContainsFunc(reading.Transactions, func(t mysql.Transaction) bool { return t.IsProbe }) {
-		w.waits.probedAt = now
-	}
 	if now.Sub(w.waits.askedAt) < waitsAskedEvery {
 		return nil
 	}
@@ -131,47 +138,39 @@ func (w *watcher) lookAtTableWaits(ctx context.Context, open []mysql.Transaction
 		}
 	}
 
-	report.Advice = w.reader.HowToFindHolder(false)
-	report.Suspects = w.oldestOf(open, func(t mysql.Transaction) bool { return firstSeen[t.Thread].IsZero() })
+	mayHold := func(t mysql.Transaction) bool { return firstSeen[t.Thread].IsZero() }
+	if len(waits) > 0 {
+		report.Advice, report.Suspects = w.reader.HowToFindHolder(false), w.oldestOf(open, mayHold)
+	}
 
-	// Short waits add up only while a transaction is old enough to have caused them all.
-	isStalled := len(report.Suspects) > 0 && slices.ContainsFunc(waits, func(wait mysql.TableWait) bool { return wait.Time >= time.Second })
-	if retriedFor := w.waits.table.noteRetry(isStalled, now, tableRetriedWithin); isStalled && retriedFor >= waitCountsAfter {
-		report.Sessions, report.Longest = len(waits), max(report.Longest, retriedFor)
-		report.State = cmp.Or(report.State, waits[0].State)
+	stalled := slices.DeleteFunc(slices.Clone(waits), func(wait mysql.TableWait) bool {
+		return wait.Time < time.Second || mayWaitForYoung(min(wait.Time, now.Sub(firstSeen[wait.Thread])+waitsAskedEvery), open, mayHold)
+	})
+	if report.Sessions == 0 && len(stalled) > 0 {
+		report.Sessions, report.State = len(stalled), stalled[0].State
+		report = w.waits.table.noteShortWait(report, now)
 	}
 
 	w.waits.firstSeen = firstSeen
-	w.waits.table.update(report, open, now, tableRetriedWithin)
+	w.waits.table.update(report, open, now)
 	return nil
 }
 
 func (w *watcher) lookAtRowWaits(ctx context.Context, open []mysql.Transaction, now time.Time) error {
 	report, err := w.findRowWait(ctx, open, now)
 	if err == nil {
-		w.waits.row.update(report, open, now, rowRetriedWithin)
+		w.waits.row.update(report, open, now)
 	}
 	return err
 }
 
 func (w *watcher) findRowWait(ctx context.Context, open []mysql.Transaction, now time.Time) (Wait, error) {
 	waiters := slices.DeleteFunc(slices.Clone(open), func(t mysql.Transaction) bool { return t.State != mysql.StateLockWait || t.IsProbe })
-	if len(waiters) == 0 {
-		return Wait{}, nil
-	}
-
-	// Retries keep the count of timeouts rising, which ordinary contention does not.
-	count, err := w.reader.LockTimeouts(ctx)
-	if err != nil {
-		return Wait{}, err
-	}
-	retriedFor := w.waits.row.noteRetry(count > w.waits.timeouts, now, rowRetriedWithin)
-	w.waits.timeouts = count
-
 	long := slices.DeleteFunc(slices.Clone(waiters), func(t mysql.Transaction) bool { return t.Waited < waitCountsAfter })
-	if len(long) == 0 && retriedFor < waitCountsAfter {
+	if len(waiters) == 0 || (len(long) == 0 && len(w.oldestOf(open, mayHoldRows)) == 0) {
 		return Wait{}, nil
 	}
+
 	blockers, err := w.reader.RowLockWaits(ctx)
 	if err != nil {
 		return Wait{}, err
@@ -180,14 +179,20 @@ func (w *watcher) findRowWait(ctx context.Context, open []mysql.Transaction, now
 		return w.describeRowWait(long, open, blockers), nil
 	}
 
-	// That count is the whole server's. So it is put down to these waiters only if they wait for an old transaction, or may do so.
-	report := w.describeRowWait(waiters, open, blockers)
-	isGuess := report.Advice != ""
-	if len(report.Suspects) == 0 || (isGuess && (len(blockers) > 0 || now.Sub(w.waits.probedAt) < rowRetriedWithin)) {
+	// Short waits count only behind an old transaction. If the server names none, no young one must be able to explain them.
+	stalled := slices.DeleteFunc(slices.Clone(waiters), func(t mysql.Transaction) bool { return !w.isBehindOld(t, open, blockers) })
+	if len(stalled) == 0 {
 		return Wait{}, nil
 	}
-	report.Longest = min(retriedFor, report.Suspects[0].Age)
-	return report, nil
+	return w.waits.row.noteShortWait(w.describeRowWait(stalled, open, blockers), now), nil
+}
+
+func (w *watcher) isBehindOld(waiter mysql.Transaction, open []mysql.Transaction, blockers map[string][]string) bool {
+	holders := countWaiters([]mysql.Transaction{waiter}, open, blockers)
+	if len(holders) > 0 {
+		return len(w.oldestOf(open, func(t mysql.Transaction) bool { return holders[keyOf(t)] > 0 })) > 0
+	}
+	return !mayWaitForYoung(waiter.Waited, open, mayHoldRows)
 }
 
 // describeRowWait returns the report on some waiters, with their holders if the server names them, and otherwise with candidates.
@@ -204,10 +209,12 @@ func (w *watcher) describeRowWait(waiters, open []mysql.Transaction, blockers ma
 	}
 	if len(report.Suspects) == 0 {
 		report.Advice = w.reader.HowToFindHolder(true)
-		report.Suspects = w.oldestOf(open, func(t mysql.Transaction) bool { return t.State != mysql.StateLockWait && hasRowLocks(t) })
+		report.Suspects = w.oldestOf(open, mayHoldRows)
 	}
 	return report
 }
+
+func mayHoldRows(t mysql.Transaction) bool { return t.State != mysql.StateLockWait && hasRowLocks(t) }
 
 func hasRowLocks(t mysql.Transaction) bool { return t.RowsLocked+t.RowsModified > 0 }
 

@@ -17,7 +17,6 @@ import (
 )
 
 func (*scripted) TableWaits(context.Context) ([]mysql.TableWait, error)     { return nil, nil }
-func (*scripted) LockTimeouts(context.Context) (uint64, error)              { return 0, nil }
 func (*scripted) RowLockWaits(context.Context) (map[string][]string, error) { return nil, nil }
 func (*scripted) HowToFindHolder(bool) string                               { return "ask the server" }
 
@@ -118,9 +117,10 @@ func TestWaits_NameTheHolderOfARowOnlyIfTheServerDoes(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	for name, writer := range map[string][]string{
-		"one long wait": {"UPDATE stock SET n = 2 WHERE id = 1"},
-		"rare retries":  {"SET innodb_lock_wait_timeout = 4", "UPDATE stock SET n = 2 WHERE id = 1", "DO SLEEP(10)"},
-		"retries":       {"SET innodb_lock_wait_timeout = 1", "UPDATE stock SET n = 2 WHERE id = 1"},
+		"one long wait":        {"UPDATE stock SET n = 2 WHERE id = 1"},
+		"cancelled statements": {"SET max_statement_time = 3", "SET max_execution_time = 3000", "SELECT * FROM stock WHERE id = 1 FOR UPDATE"},
+		"rare retries":         {"SET innodb_lock_wait_timeout = 4", "UPDATE stock SET n = 2 WHERE id = 1", "DO SLEEP(10)"},
+		"retries":              {"SET innodb_lock_wait_timeout = 1", "UPDATE stock SET n = 2 WHERE id = 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWaitWorld(t)
@@ -170,7 +170,7 @@ func TestWaits_OutsideInnoDBHaveOnlyCandidates(t *testing.T) {
 			w := newWaitWorld(t)
 			holder := w.session(c.holder...)
 			if name == "a migration that retries" {
-				w.keepTrying("SET lock_wait_timeout = 3", c.waiter, "DO SLEEP(3)")
+				w.keepTrying("SET lock_wait_timeout = 5", c.waiter, "DO SLEEP(12)")
 			} else {
 				w.keepTrying(c.waiter, "DO SLEEP(0.1)")
 			}
@@ -202,6 +202,11 @@ func TestWaits_ThatAreHarmlessAreNotReported(t *testing.T) {
 			w.Cleanup(func() { _ = outbox.Close() })
 			w.repeat(func(ctx context.Context, _ *sql.DB) { _, _ = outbox.Probe(ctx, "f") })
 			w.heatRow()
+		},
+		"migrations that succeed beside a backup": func(w waitWorld) {
+			w.session("START TRANSACTION WITH CONSISTENT SNAPSHOT")
+			w.keepTrying("BEGIN", "SELECT * FROM stock", "DO SLEEP(3)", "COMMIT")
+			w.keepTrying("ALTER TABLE stock COMMENT 'changed'")
 		},
 		"a hot row beside timeouts of young transactions": func(w waitWorld) {
 			w.heatRow()

@@ -20,7 +20,6 @@ type SharedReader struct {
 	next    *sharedReading // nil if nobody waits for one
 
 	tableWaits   coalesce.Group[[]TableWait]
-	lockTimeouts coalesce.Group[uint64]
 	rowLockWaits coalesce.Group[map[string][]string]
 }
 
@@ -99,11 +98,6 @@ func (s *SharedReader) Processes(ctx context.Context, threads []uint64) (map[uin
 // TableWaits is [TransactionReader.TableWaits]. The caller must not change the result.
 func (s *SharedReader) TableWaits(ctx context.Context) ([]TableWait, error) {
 	return s.askLately(ctx, &s.tableWaits, s.reader.TableWaits)
-}
-
-// LockTimeouts is [TransactionReader.LockTimeouts].
-func (s *SharedReader) LockTimeouts(ctx context.Context) (uint64, error) {
-	return s.askLately(ctx, &s.lockTimeouts, s.reader.LockTimeouts)
 }
 
 // RowLockWaits is [TransactionReader.RowLockWaits]. The caller must not change the result.

@@ -26,14 +26,6 @@ func (r *TransactionReader) TableWaits(ctx context.Context) (waits []TableWait, 
 	return waits, err
 }
 
-// LockTimeouts returns how many waits for a row lock have timed out since the server's start.
-func (r *TransactionReader) LockTimeouts(ctx context.Context) (count uint64, err error) {
-	err = r.ask(ctx, "SELECT `COUNT` AS n FROM information_schema.INNODB_METRICS WHERE NAME = 'lock_timeouts'", func(cell map[string]string) {
-		count, _ = strconv.ParseUint(cell["n"], 10, 64)
-	})
-	return count, err
-}
-
 // RowLockWaits returns the transactions for which each waiting one waits, all by their Trx. It is empty if the server does not tell
 // this account.
 func (r *TransactionReader) RowLockWaits(ctx context.Context) (map[string][]string, error) {
