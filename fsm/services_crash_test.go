@@ -200,6 +200,15 @@ func TestCrashLoop_NeedsInstancesThatDieOneAfterAnother(t *testing.T) {
 			join(t, s, 10+i)
 			lose(t, s, fmt.Sprint("i", 10+i))
 		})},
+		{"each is lost only after its replacement has started", true, func(s *State) {
+			join(t, s, 10)
+			thrice(func(s *State, i int) {
+				join(t, s, 11+i)
+				tick(t, s, 8000)
+				session, _ := s.Session(fmt.Sprint("si", 10+i))
+				must(t, s, ExpireSession{ID: session.ID, Generation: session.Generation})
+			})(s)
+		}},
 		{"each reports its crash", true, thrice(func(s *State, i int) {
 			v := join(t, s, 10+i)
 			must(t, s, FinishInstance{ID: v.ID, Incarnation: v.Incarnation, Left: true, Crash: "exit code 2"})
@@ -290,9 +299,9 @@ func TestCrashLoop_EndsOnlyWhenAnInstanceHasLivedOrAPersonHasActed(t *testing.T)
 			pass(s, 1000)
 			crash(s, 20, 1000)
 			finish(t, s, "i30")
-			join(t, s, 130)
+			join(t, s, 131)
 			pass(s, 1000)
-			finish(t, s, "i130")
+			finish(t, s, "i131")
 		}},
 		{"the service is shut down", false, func(s *State) {
 			must(t, s, started(RolloutRules{Services: []string{"svc"}, Intent: RolloutShutdown, AllowZero: true}))

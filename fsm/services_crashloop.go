@@ -14,6 +14,8 @@ const (
 	crashLoopDeaths = 3
 	crashLoopLifeMs = 60_000 // an instance must live for at least so long to end a loop
 
+	usualLeaseMs = 10_000 // the default TTL of an instance
+
 	// An instance that has stopped in order during an outage of the cluster is found to be lost so soon after the next election.
 	lossOfOutageWithinMs = 60_000
 
@@ -31,6 +33,13 @@ type Deaths struct {
 	Crash     string `cbor:"4,keyasint,omitempty"` // empty if it was lost
 	StartedAt uint64 `cbor:"5,keyasint"`
 	EndedAt   uint64 `cbor:"6,keyasint"`
+}
+
+// isFollowedAt reports whether an instance that has started at some time may be the replacement of the last one.
+func (d Deaths) isFollowedAt(started uint64) bool {
+	// A loss is recorded up to a lease after the death. Instances that were started together have not replaced each other.
+	mayBeLostAlready := d.Crash == "" && started+usualLeaseMs >= d.EndedAt && started >= d.StartedAt+usualLeaseMs/2
+	return started >= d.EndedAt || mayBeLostAlready
 }
 
 // NoteCrashLoop stores the crash loop of a service, or deletes it if Deaths is zero.
@@ -95,7 +104,7 @@ func (s *services) loopOf(service string, now uint64) Deaths {
 	series := record.storedLoop()
 	for _, v := range s.recentDeaths(service, now) {
 		// Instances that were killed together count once.
-		if started := v.History[0].At; started >= series.EndedAt && v.EndedAt > series.EndedAt {
+		if started := v.History[0].At; series.isFollowedAt(started) && v.EndedAt > series.EndedAt {
 			series = Deaths{Count: series.Count + 1, FirstAt: cmp.Or(series.FirstAt, v.EndedAt), Name: v.Name, Crash: v.Crash,
 				StartedAt: started, EndedAt: v.EndedAt}
 		}
@@ -122,11 +131,10 @@ func (s *services) hasRecovered(service string, series Deaths, now uint64) bool 
 	})
 }
 
-// isOtherWorker reports whether an instance has a name under which an earlier one has run without dying. Such a worker is not the one
-// that the loop is about.
+// isOtherWorker reports whether an instance may be one of those that have ended in order all through a loop, as recycled workers do.
 func (s *services) isOtherWorker(v *Instance, series Deaths) bool {
 	return v.Name != series.Name && slices.ContainsFunc(s.ended[v.Service], func(former *Instance) bool {
-		return former.Name == v.Name && !former.hasDied() && former.History[0].At <= series.StartedAt
+		return !former.hasDied() && former.History[0].At <= series.StartedAt && former.EndedAt > series.FirstAt
 	})
 }
 
