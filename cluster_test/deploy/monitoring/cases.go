@@ -35,7 +35,7 @@ func (w *world) metricsAreListed(t harness.T) {
 func (w *world) queriesHaveData(t harness.T) {
 	grafana := strings.NewReplacer("$cluster", "production", "$__rate_interval", "1m")
 	for _, query := range append(dashboardQueries(t), metricName.FindAllString(checks.Source(t, rules), -1)...) {
-		if strings.HasPrefix(query, "quiesce_app_") { // only nodes are scraped here
+		if strings.HasPrefix(query, "quiesce_app_") || query == "quiesce_service_stale_values" { // no application runs here
 			continue
 		}
 		harness.Eventually(t, patience, "data", func() error {
