@@ -28,7 +28,7 @@ const (
 	caseRestFactor = 10               // a rest lasts at least this many times as long as the look before it
 
 	// A look reads the rows of at most caseLookKeys keys, and the check wants no more keys while as many wait. If the scan goes on for
-	// other readers, the check keeps a random choice of caseWaitingMax, and later passes bring the others.
+	// other readers, the check keeps up to caseWaitingMax, and later passes bring the others.
 	caseLookKeys   = 1_000
 	caseWaitingMax = 100_000
 )
@@ -36,10 +36,11 @@ const (
 // caseScan is the progress of that check.
 type caseScan struct {
 	round
-	waiting  map[string]bool // the keys that may be misspelled
-	lookDue  time.Time
-	finder   *OrphanFinder // nil until a key has to be looked up
-	suspects []string      // the keys that the last look has found and not deleted
+	waiting   []string // the keys that may be misspelled, in the order of their arrival, so that each gets its turn
+	isWaiting map[string]bool
+	lookDue   time.Time
+	finder    *OrphanFinder // nil until a key has to be looked up
+	suspects  []string      // the keys that the last look has found and not deleted
 
 	// These are from the beginning of this round, and of the last one whose keys have all been looked up.
 	atBeginning, checked tableActivity
@@ -47,12 +48,13 @@ type caseScan struct {
 
 // tableActivity changes whenever a table may have got new rows.
 type tableActivity struct {
-	deliveries uint64
-	repair     uint64 // the last one, which stands for the changes that were missed
+	deliveries  uint64
+	repair      uint64 // the last one, which stands for the changes that were missed
+	isInherited bool   // this leader has not seen the cache from its beginning
 }
 
 func (w *watch) activity() tableActivity {
-	now := tableActivity{deliveries: w.Delivered(w.record.Name)}
+	now := tableActivity{deliveries: w.Delivered(w.record.Name), isInherited: w.isInherited}
 	if last := w.record.Compared; last != nil && last.Repaired {
 		now.repair = last.Reconciliation
 	}
@@ -82,16 +84,10 @@ func (w *watch) checkCases(ctx context.Context) []keyscan.Reader {
 
 func (w *watch) noteCases(_ context.Context, batch keyscan.Batch, isComplete bool) {
 	x := &w.cases
-	if x.waiting == nil {
-		x.waiting = map[string]bool{}
-	}
 	for _, key := range batch.Keys {
 		if w.rule.MayBeOtherSpelling(key) {
-			x.waiting[key] = true
+			x.add(key)
 		}
-	}
-	for _, key := range anyOf(x.waiting, len(x.waiting)-caseWaitingMax) {
-		delete(x.waiting, key)
 	}
 
 	if isComplete {
@@ -100,21 +96,19 @@ func (w *watch) noteCases(_ context.Context, batch keyscan.Batch, isComplete boo
 	}
 }
 
-// anyOf returns at most n members of a set. The order of a map makes the choice random.
-func anyOf(set map[string]bool, n int) (some []string) {
-	for member := range set {
-		if len(some) >= n {
-			break
-		}
-		some = append(some, member)
+func (x *caseScan) add(key string) {
+	if x.isWaiting == nil {
+		x.isWaiting = map[string]bool{}
 	}
-	return some
+	if !x.isWaiting[key] && len(x.waiting) < caseWaitingMax {
+		x.waiting, x.isWaiting[key] = append(x.waiting, key), true
+	}
 }
 
 // lookAtCases looks up the suspects and some further keys.
 func (w *watch) lookAtCases(ctx context.Context) {
 	x, began, beganMs := &w.cases, time.Now(), w.Log.Now()
-	candidates := anyOf(x.waiting, caseLookKeys)
+	candidates := x.waiting[:min(len(x.waiting), caseLookKeys)]
 	fates, absences, err := w.misspelledAmong(ctx, slices.Concat(x.suspects, candidates))
 	x.lookDue = time.Now().Add(max(tempo.Of(caseLookEvery), caseRestFactor*time.Since(began)))
 	if err != nil { // the deliveries report a server that does not answer
@@ -122,12 +116,13 @@ func (w *watch) lookAtCases(ctx context.Context) {
 		return
 	}
 
+	x.waiting = x.waiting[len(candidates):]
 	for _, key := range candidates {
-		delete(x.waiting, key)
+		delete(x.isWaiting, key)
 	}
 	if w.activity() != x.checked && !w.deleteKeys(ctx, absences) {
 		for _, key := range absences {
-			x.waiting[key] = true
+			x.add(key)
 		}
 	}
 

@@ -47,6 +47,8 @@ type Scout struct {
 	mu      sync.Mutex
 	watches map[string]*watch        // by mapping
 	planned map[templateIn]time.Time // when a plan last saw keys of a template
+
+	isFollowed map[string]bool // by target: this leader has looked at its caches
 }
 
 // templateIn identifies a template before its cache exists.
@@ -62,7 +64,7 @@ func placeOf(spec mapping.Spec, template string) templateIn {
 
 // NewScout returns a Scout, and starts nothing.
 func NewScout(parts ScoutParts) *Scout {
-	return &Scout{ScoutParts: parts, watches: map[string]*watch{}, planned: map[templateIn]time.Time{}}
+	return &Scout{ScoutParts: parts, watches: map[string]*watch{}, planned: map[templateIn]time.Time{}, isFollowed: map[string]bool{}}
 }
 
 // Saw takes over what the plan of a cache has found, because the new cache may remove those keys before the Scout looks.
@@ -118,13 +120,14 @@ func (s *Scout) watchesOf(target string) (watches []*watch) {
 	for _, m := range records {
 		w := s.watches[m.Name]
 		if w == nil || w.revision != m.Revision || w.inactive != m.Inactive {
-			w = &watch{Scout: s, target: s.Targets[target], revision: m.Revision, inactive: m.Inactive}
+			w = &watch{Scout: s, target: s.Targets[target], revision: m.Revision, inactive: m.Inactive, isInherited: !s.isFollowed[target]}
 		}
 		present[m.Name] = w
 		watches = append(watches, w)
 	}
 	maps.DeleteFunc(s.watches, func(_ string, w *watch) bool { return w.target == s.Targets[target] })
 	maps.Copy(s.watches, present)
+	s.isFollowed[target] = true
 	s.mu.Unlock()
 
 	for i, w := range watches {
@@ -138,6 +141,7 @@ func (s *Scout) Forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.watches)
+	clear(s.isFollowed)
 }
 
 // findingsOf returns what is known about the present revision of a mapping.

@@ -22,6 +22,8 @@ type watch struct {
 	shown findings // Scout.mu guards it
 
 	// These belong to the goroutine that scans the target.
+	isInherited bool // the cache existed when this node began to lead
+
 	record    fsm.Mapping
 	rule      *mapping.Mapping // nil unless readers fill the cache
 	sighting  sighting
