@@ -154,7 +154,7 @@ func routeOf(e *edge, method, path string) string {
 	return best
 }
 
-var emptyList = regexp.MustCompile(`^\{("index":\d+,?|"cursor":"[^"]*",?|"\w+":(\[\]|0|false),?)*\}$`)
+var emptyList = regexp.MustCompile(`^\{("index":\d+,?|"cursor":"[^"]*",?|"read_only":true,?|"\w+":(\[\]|0|false),?)*\}$`)
 
 // showsNothing reports whether an answer is a list without rows.
 func showsNothing(body []byte) bool { return emptyList.Match([]byte(strings.TrimSpace(string(body)))) }
