@@ -1,7 +1,9 @@
 package reaper
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -52,21 +54,25 @@ type waitReport struct {
 	seenAt time.Time
 
 	// A session that gives up after a few seconds and tries again never waits long. But it is seen behind the same transaction again.
-	behind                key
-	firstRetry, lastRetry time.Time
+	behind map[key]retries
 }
+
+// retries has the first and the last look that has seen a short wait behind a transaction.
+type retries struct{ first, last time.Time }
 
 // noteShortWait takes a wait that only its suspects can have caused. It returns that wait if such waits have gone on for long.
 func (r *waitReport) noteShortWait(found Wait, now time.Time) Wait {
-	if len(found.Suspects) == 0 {
-		return Wait{}
+	if r.behind == nil {
+		r.behind = map[key]retries{}
 	}
+	maps.DeleteFunc(r.behind, func(_ key, seen retries) bool { return now.Sub(seen.last) > retriedWithin })
 
-	if oldest := keyOf(found.Suspects[0].Transaction); oldest != r.behind || now.Sub(r.lastRetry) > retriedWithin {
-		r.behind, r.firstRetry = oldest, now
+	for _, s := range found.Suspects {
+		first := cmp.Or(r.behind[keyOf(s.Transaction)].first, now)
+		r.behind[keyOf(s.Transaction)] = retries{first, now}
+		found.Longest = max(found.Longest, now.Sub(first))
 	}
-	r.lastRetry = now
-	if found.Longest = now.Sub(r.firstRetry); found.Longest < waitCountsAfter {
+	if found.Longest < waitCountsAfter {
 		return Wait{}
 	}
 	return found

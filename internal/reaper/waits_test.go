@@ -247,3 +247,16 @@ func TestCountWaiters_FollowsChainsAndNamesNobodyByAnAmbiguousNumber(t *testing.
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestShortWaits_AddUpBehindEachHolder(t *testing.T) {
+	t.Parallel()
+	var report waitReport
+	began := time.Now()
+	for look, want := range []int{0, 0, 1, 1} { // a writer waits behind two transactions in turn
+		holder := Suspect{Transaction: mysql.Transaction{Thread: uint64(look % 2)}}
+		got := report.noteShortWait(Wait{Sessions: 1, Suspects: []Suspect{holder}}, began.Add(time.Duration(6*look)*time.Second))
+		if got.Sessions != want {
+			t.Errorf("look %d reports %d sessions, want %d", look, got.Sessions, want)
+		}
+	}
+}
