@@ -303,6 +303,15 @@ func TestCrashLoop_EndsOnlyWhenAnInstanceHasLivedOrAPersonHasActed(t *testing.T)
 			pass(s, 1000)
 			finish(t, s, "i131")
 		}},
+		{"a job is mended after a success between its deaths", false, func(s *State) {
+			join(t, s, 30)
+			pass(s, 1000)
+			crash(s, 20, 1000)
+			finish(t, s, "i30")
+			pass(s, instanceKeepMs-30_000)
+			join(t, s, 31)
+			finish(t, s, "i31")
+		}},
 		{"the service is shut down", false, func(s *State) {
 			must(t, s, started(RolloutRules{Services: []string{"svc"}, Intent: RolloutShutdown, AllowZero: true}))
 		}},

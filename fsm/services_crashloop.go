@@ -126,16 +126,17 @@ func (s *services) hasRecovered(service string, series Deaths, now uint64) bool 
 			return lived >= instanceKeepMs
 		}
 
-		hasFinished := v.State == InstanceLeft && !v.hasDied() && v.EndedAt > series.EndedAt && !s.isOtherWorker(v, series)
+		// Under another name, it may be a worker or a job beside the one that dies. Then the next death must be overdue too.
+		hasFinished := v.State == InstanceLeft && !v.hasDied() && v.EndedAt > series.EndedAt && (v.Name == series.Name || series.isOverdue(now))
 		return hasFinished || lived >= max(crashLoopLifeMs, 2*(series.EndedAt-series.StartedAt))
 	})
 }
 
-// isOtherWorker reports whether an instance may be one of those that have ended in order all through a loop, as recycled workers do.
-func (s *services) isOtherWorker(v *Instance, series Deaths) bool {
-	return v.Name != series.Name && slices.ContainsFunc(s.ended[v.Service], func(former *Instance) bool {
-		return !former.hasDied() && former.History[0].At <= series.StartedAt && former.EndedAt > series.FirstAt
-	})
+// isOverdue reports whether twice the usual time between the deaths has passed since the last one. It does so before the rows of the
+// instances that have ended meanwhile are deleted.
+func (d Deaths) isOverdue(now uint64) bool {
+	usual := (d.EndedAt - d.FirstAt) / uint64(d.Count-1)
+	return now >= d.EndedAt+min(max(crashLoopLifeMs, 2*usual), instanceKeepMs-crashLoopLifeMs)
 }
 
 func (s *services) wasShutDownSince(service string, since uint64) (was bool) {
