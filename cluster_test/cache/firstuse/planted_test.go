@@ -193,6 +193,7 @@ func (s searcher) damageKeys() {
 	}
 	s.exec("UPDATE shop.sessions SET visits = 2; UPDATE shop.countries SET value = 'pears'")
 	s.await("quiesce outbox dead ls", 0, "sessions", "pear1")
+	s.await("quiesce cache status sessions", 0, "Row [hidden]") // a spot check may have begun a repair, which the status shows first
 	s.run("quiesce cache status sessions", "Row [hidden]")
 	s.run("quiesce cache status countries", "Row pear1")
 	s.searchCursor("/v1/outbox/dead")
