@@ -18,7 +18,7 @@ const (
 	halvedEvery  = 500 * time.Millisecond // the logins that are refused together count as one
 	shrunkFor    = time.Minute            // after the last refusal
 	loginPause   = 10 * time.Millisecond  // the server counts a closed session until its thread has noticed that
-	loginRetries = 7                      // each after twice the pause, which makes 1.3 seconds
+	loginRetries = 13                     // each after twice the pause, up to half of halvedEvery: in those 2.3 seconds, the pools are halved four times
 )
 
 // sessionLimit keeps the pools of one account within the number of sessions that the server allows it.
@@ -41,7 +41,7 @@ func (l *sessionLimit) logIn(ctx context.Context, try func() error) error {
 	err := try()
 	for retry := 0; retry < loginRetries && lacksSession(err); retry++ {
 		l.shrink()
-		if pause.For(ctx, loginPause<<retry) != nil {
+		if pause.For(ctx, min(loginPause<<retry, halvedEvery/2)) != nil {
 			break
 		}
 		err = try()
