@@ -30,13 +30,11 @@ func (s *State) CacheChanges(present *State) (changes []CacheChange) {
 	return changes
 }
 
-const causeRestored = "the cluster was restored to an earlier state"
-
 // succeedCaches marks the mappings for reconciliation that may have missed changes in the time since the backup.
 func (s *State) succeedCaches(present *State) {
 	s.Mappings("", func(m Mapping) bool {
 		if m.Removal == nil && !catchesUp(m, present) {
-			s.need(m.Name, causeRestored, false)
+			s.need(m.Name, CauseRestored.Cause(), false)
 		}
 		return true
 	})

@@ -105,7 +105,7 @@ type Mapping struct {
 	Spec     []byte `cbor:"6,keyasint"`           // JSON, as given
 	Columns  []byte `cbor:"7,keyasint"`           // JSON: the table's columns when the mapping was accepted, or as the leader has seen them since
 	Index    uint64 `cbor:"8,keyasint"`           // rises with each change of the record, also if the revision stays
-	Changed  string `cbor:"9,keyasint,omitempty"` // how the table changed so that the mapping does not fit it any more, and what to do; empty if it fits
+	Changed  Cause  `cbor:"9,keyasint,omitempty"` // how the table changed so that the mapping does not fit it any more, and what to do; empty if it fits
 
 	Compared *Comparison `cbor:"20,keyasint,omitempty"` // nil if this revision was never compared
 	Miss     *Miss       `cbor:"21,keyasint,omitempty"`
@@ -228,9 +228,9 @@ func (c PutMapping) apply(s *cachesync) Result {
 	}
 	s.mappings.set(c.Name, m)
 	s.forgetDeletedParents(c.Name)
-	s.replaceFanOuts(c.Name, causeFanOutsRevised) // their keys number the parents of the former revision
+	s.replaceFanOuts(c.Name, CauseFanOutsRevised.Cause()) // their keys number the parents of the former revision
 	if c.Succession != nil && c.Succession.OtherShards {
-		s.need(c.Name, causeOtherShards, false)
+		s.need(c.Name, CauseOtherShards.Cause(), false)
 	}
 	s.carryBacklog(c.Name, c.backlog())
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
@@ -246,9 +246,9 @@ type ObserveTable struct {
 	Mapping string `cbor:"1,keyasint"`
 	Index   uint64 `cbor:"2,keyasint,omitempty"`  // of the record that was compared; 0 if none was, and the mapping only needs reconciliation
 	Columns []byte `cbor:"3,keyasint,omitempty"`  // columns to use from now on; empty: unchanged
-	Changed string `cbor:"4,keyasint,omitempty"`  // see Mapping
-	Need    string `cbor:"5,keyasint,omitempty"`  // why the mapping needs reconciliation from now on; empty if this gives no reason
-	Miss    string `cbor:"20,keyasint,omitempty"` // why a change was given up: see Miss
+	Changed Cause  `cbor:"4,keyasint,omitempty"`  // see Mapping
+	Need    Cause  `cbor:"5,keyasint,omitempty"`  // why the mapping needs reconciliation from now on; empty if this gives no reason
+	Miss    Cause  `cbor:"20,keyasint,omitempty"` // why a change was given up: see Miss
 	Origin  string `cbor:"21,keyasint,omitempty"` // see Mapping; empty: unchanged
 
 	// Overflow means that Need and Miss are for ordinary changes that were left out, among which may be deletions.

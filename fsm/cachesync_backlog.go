@@ -31,8 +31,8 @@ type Backlog struct {
 	// Unreadable means that the keys cannot be translated. Need or a fill must then cover the rows that have changed.
 	Unreadable bool `cbor:"2,keyasint,omitempty" json:",omitempty"`
 
-	Need string `cbor:"3,keyasint,omitempty" json:",omitempty"` // why the new revision needs a reconciliation
-	Miss *Miss  `cbor:"4,keyasint,omitempty" json:",omitempty"` // why the keys that it inherits are wrong; its Token is ignored
+	Need Cause `cbor:"3,keyasint,omitempty" json:",omitempty"` // why the new revision needs a reconciliation
+	Miss *Miss `cbor:"4,keyasint,omitempty" json:",omitempty"` // why the keys that it inherits are wrong; its Token is ignored
 }
 
 func (c PutMapping) backlog() Backlog {

@@ -36,9 +36,9 @@ func backlogText(s *State) string {
 	s.repeats.ascend("", func(_ string, r Repeat) bool { return add("repeat", r.PK) })
 	s.DeadLetters(RowRef{}, func(d DeadLetter) bool { return add("dead", d.PK) })
 	s.AllPrepared(0, func(p Prepared) bool { return add("prepared", p.Events[0].PK) })
-	s.Needs(func(n Need) bool { return add("need", n.Cause) })
+	s.Needs(func(n Need) bool { return add("need", string(n.Cause)) })
 	if m, _ := s.Mapping("m"); m.Miss != nil {
-		add("miss", m.Miss.Cause)
+		add("miss", string(m.Miss.Cause))
 	}
 	return strings.Join(parts, "; ")
 }

@@ -24,9 +24,6 @@ type FillOptions struct {
 	Unchecked bool `cbor:"4,keyasint,omitempty" json:",omitempty"`
 }
 
-// CauseFill is why a cache needs reconciliation after PutCache.
-const CauseFill = "the cache was added or changed"
-
 func (PutCache) kind() Kind { return kindPutCache }
 
 func (c PutCache) apply(s *cachesync) Result {
@@ -77,7 +74,7 @@ func (c PutCache) apply(s *cachesync) Result {
 	}
 
 	if c.Fill {
-		need := Need{Mapping: c.Mapping.Name, Cause: CauseFill, Since: s.counters.Now, Index: s.nextRevision(), FillOptions: c.Options}
+		need := Need{Mapping: c.Mapping.Name, Cause: CauseFill.Cause(), Since: s.counters.Now, Index: s.nextRevision(), FillOptions: c.Options}
 		need.Fill = need.Index
 		if by := c.Mapping.Succession; by != nil {
 			need.Routine = by.Orphans && !by.Shared // Quiesce has left them itself

@@ -17,7 +17,7 @@ type CapturedTable struct {
 	Mapping  string `cbor:"1,keyasint"`
 	Revision uint64 `cbor:"2,keyasint"`           // of the mapping, as the reader knows it
 	Captured string `cbor:"3,keyasint,omitempty"` // see Mapping; empty: unchanged
-	Need     string `cbor:"4,keyasint,omitempty"` // why the log does not say which rows have changed
+	Need     Cause  `cbor:"4,keyasint,omitempty"` // why the log does not say which rows have changed
 
 	// The type Need explains these fields.
 	Routine   bool `cbor:"5,keyasint,omitempty" json:",omitempty"`

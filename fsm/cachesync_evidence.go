@@ -31,7 +31,7 @@ type Unchecked struct {
 // Miss means that a change was given up, so a key of the mapping may be wrong or absent. The next reconciliation of the
 // whole table that leaves no difference ends it.
 type Miss struct {
-	Cause string `cbor:"1,keyasint"`
+	Cause Cause  `cbor:"1,keyasint"`
 	Token uint64 `cbor:"2,keyasint"` // reconciliations with a higher id began later
 
 	// Orphans means that deletions may be among the changes, so that only a reconciliation that looks for orphan keys ends it.
@@ -52,9 +52,6 @@ func (x Spotted) clipped() *Spotted {
 	}
 	return &Spotted{Key: text.Clip(x.Key, ErrorBytesMax), Class: text.Clip(x.Class, NameBytesMax)}
 }
-
-// CauseCascade, with the name of a table, is why a mapping needs reconciliation after a cascade that nothing has reported.
-const CauseCascade = "the server does not log the rows that may have cascaded from a change of table "
 
 // keepComparison stores the result of a reconciliation with its mapping, if it covered every row. The mapping's Index
 // stays, because its rule has not changed.
@@ -105,7 +102,7 @@ func (s *cachesync) isOnlyRecord(p Reconciliation) bool {
 	return p.Divergent() > 0 && !p.Recheck && !superseded
 }
 
-func (s *cachesync) miss(mapping, cause string, orphans bool) {
+func (s *cachesync) miss(mapping string, cause Cause, orphans bool) {
 	m, known := s.mappings.get(mapping)
 	miss := Miss{Cause: cause, Token: s.counters.Token, Orphans: orphans || (m.Miss != nil && m.Miss.Orphans)}
 	if known && (m.Miss == nil || *m.Miss != miss) {

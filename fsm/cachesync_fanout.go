@@ -33,16 +33,11 @@ type AdvanceFanOuts struct {
 	Revision uint64       `cbor:"2,keyasint"` // of the mapping, as the reader knows it
 	Pages    []FanOutPage `cbor:"3,keyasint,omitempty"`
 	Events   []RowRef     `cbor:"4,keyasint,omitempty"`
-	Need     string       `cbor:"5,keyasint,omitempty"` // why children cannot be looked up; a reconciliation then replaces all its fan-outs
+	Need     Cause        `cbor:"5,keyasint,omitempty"` // why children cannot be looked up; a reconciliation then replaces all its fan-outs
 
 	LongKeys     bool `cbor:"6,keyasint,omitempty" json:",omitempty"` // see LongPKBytesMax
 	VeryLongKeys bool `cbor:"7,keyasint,omitempty" json:",omitempty"`
 }
-
-const (
-	causeFanOutsFull    = "more parents have changed than Quiesce can remember until it has looked up their children"
-	causeFanOutsRevised = "its mapping was changed before all children of a changed parent were delivered"
-)
 
 func (AdvanceFanOuts) kind() Kind { return kindAdvanceFanOuts }
 
@@ -93,7 +88,7 @@ func (s *cachesync) advanceFanOut(mapping string, page FanOutPage) {
 func (s *cachesync) noteParent(parent RowRef) {
 	f, exists := s.fanOuts.get(parent.key())
 	if !exists && s.FanOutRoom() <= 0 {
-		s.need(parent.Mapping, causeFanOutsFull, true)
+		s.need(parent.Mapping, CauseFanOutsFull.Cause(), true)
 		return
 	}
 	token := s.nextToken()
@@ -105,7 +100,7 @@ func (s *cachesync) noteParent(parent RowRef) {
 }
 
 // replaceFanOuts deletes a mapping's fan-outs. If it had any, it marks the mapping for a reconciliation.
-func (s *cachesync) replaceFanOuts(mapping, cause string) {
+func (s *cachesync) replaceFanOuts(mapping string, cause Cause) {
 	if s.dropFanOutsOf(mapping) {
 		s.need(mapping, cause, true)
 	}

@@ -72,9 +72,9 @@ func TestFanOut_PageThatIsLoggedTwiceDoesNotEndALaterChange(t *testing.T) {
 
 func TestFanOut_BecomesAReconciliationIfItCannotGoOn(t *testing.T) {
 	t.Parallel()
-	for cause, end := range map[string]func(fanOutStory){
-		causeFanOutsRevised: func(s fanOutStory) { do(s.State, PutMapping{Name: "m", Source: "s", Spec: []byte("{}")}) },
-		causeFanOutsFull: func(s fanOutStory) {
+	for cause, end := range map[Cause]func(fanOutStory){
+		CauseFanOutsRevised.Cause(): func(s fanOutStory) { do(s.State, PutMapping{Name: "m", Source: "s", Spec: []byte("{}")}) },
+		CauseFanOutsFull.Cause(): func(s fanOutStory) {
 			for i := range few.pending / pendingPerFanOut {
 				s.change(fmt.Sprint(i))
 			}

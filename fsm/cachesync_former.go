@@ -56,8 +56,6 @@ type Succession struct {
 	Backlog Backlog `cbor:"7,keyasint,omitzero" json:",omitzero"`
 }
 
-const causeOtherShards = "its mapping now names other shards"
-
 // Exclusions are the columns that must stay out of a cache, also when it takes all others.
 type Exclusions struct {
 	Columns []string `cbor:"1,keyasint,omitempty" json:",omitempty"`

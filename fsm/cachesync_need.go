@@ -23,7 +23,7 @@ type Server struct {
 // Need marks a mapping whose cache may be stale until a reconciliation of the whole table has ended.
 type Need struct {
 	Mapping        string `cbor:"1,keyasint"`
-	Cause          string `cbor:"2,keyasint"`
+	Cause          Cause  `cbor:"2,keyasint"`
 	Since          uint64 `cbor:"3,keyasint"`           // cluster time
 	Reconciliation uint64 `cbor:"4,keyasint,omitempty"` // the one that was begun for this need
 	Index          uint64 `cbor:"5,keyasint"`
@@ -61,10 +61,6 @@ type Need struct {
 	DeletedParents string `cbor:"16,keyasint,omitempty" json:",omitempty"`
 }
 
-// CauseReactivated is why a cache needs reconciliation when it follows a template again that a migration had made inactive. Only that
-// template can have missed a deletion, so the repair asks before it deletes a key without a row. No entry below level 8 has this text.
-const CauseReactivated = "some of its keys were not invalidated after a migration"
-
 // LostNoRow reports whether the causes of the need cannot have left a key without its row.
 func (n Need) LostNoRow() bool {
 	return n.KeepsRows || n.Surplus || n.OnlyNewShards || n.FillOptions.RowsOnly
@@ -79,7 +75,7 @@ func (s *cachesync) withRowsKept(mapping string, keepsRows bool, addCause func()
 	if keepsRows && isNeeded && (!wasNeeded || old.LostNoRow()) {
 		next.KeepsRows = true
 		s.needs.set(mapping, next)
-	} else if keepsRows && isNeeded && old.Cause == CauseReactivated {
+	} else if keepsRows && isNeeded && old.Cause.Code() == CauseReactivated {
 		next.Cause = old.Cause
 		s.needs.set(mapping, next)
 	}
@@ -101,7 +97,7 @@ type ObserveServer struct {
 	Name     string     `cbor:"2,keyasint"`
 	Before   string     `cbor:"3,keyasint,omitempty"` // identity that the observer knew; if the state has another one, the command changes nothing
 	Identity string     `cbor:"4,keyasint"`
-	Cause    string     `cbor:"5,keyasint,omitempty"`
+	Cause    Cause      `cbor:"5,keyasint,omitempty"`
 }
 
 func (ObserveServer) kind() Kind { return kindObserveServer }
@@ -140,12 +136,12 @@ func (c ObserveServer) apply(s *cachesync) Result {
 
 // need marks a mapping for reconciliation, if there is a cause. If no reconciliation has begun yet, the one that is needed
 // already will cover this cause, too. A cause that is not routine stays until the need is settled.
-func (s *cachesync) need(mapping, cause string, routine bool) {
+func (s *cachesync) need(mapping string, cause Cause, routine bool) {
 	old, needed := s.needs.get(mapping)
 	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine || old.Dropped, Dropped: old.Dropped}.withFillOf(old)
 	next.DeletedParents = old.DeletedParents
 	needed = needed && !old.Surplus // any other cause is more urgent
-	if cause == CauseReactivated && old.LostNoRow() {
+	if cause.Code() == CauseReactivated && old.LostNoRow() {
 		needed = false
 	}
 	if needed && !old.Routine && routine {
@@ -157,7 +153,7 @@ func (s *cachesync) need(mapping, cause string, routine bool) {
 	case !covered:
 		next.Index = s.nextRevision()
 		s.needs.set(mapping, next)
-	case m.Matched || m.Adopted || cause == CauseRepeatsFull || old.KeepsRows: // no earlier release has any of these
+	case m.Matched || m.Adopted || cause.Code() == CauseRepeatsFull || old.KeepsRows: // no earlier release has any of these
 		old.Latest = s.counters.Now
 		old.KeepsRows = false
 		s.needs.set(mapping, old)
@@ -165,14 +161,14 @@ func (s *cachesync) need(mapping, cause string, routine bool) {
 }
 
 // needComparison marks a mapping for a reconciliation that removes no key unchecked. Any later cause replaces that need.
-func (s *cachesync) needComparison(mapping, cause string) {
+func (s *cachesync) needComparison(mapping string, cause Cause) {
 	if _, needed := s.needs.get(mapping); !needed && cause != "" {
 		s.needs.set(mapping, Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Index: s.nextRevision(), FillOptions: FillOptions{RowsOnly: true}})
 	}
 }
 
 // needForSurplus marks a mapping for a reconciliation that removes values with a dropped column. See [Need].Surplus.
-func (s *cachesync) needForSurplus(mapping, cause string) {
+func (s *cachesync) needForSurplus(mapping string, cause Cause) {
 	old, needed := s.needs.get(mapping)
 	if needed && !old.Surplus {
 		s.need(mapping, cause, true)

@@ -23,7 +23,7 @@ func TestApproval_IsAutomaticOnlyIfEveryCauseIsRoutine(t *testing.T) {
 		m, _ := s.Mapping("m")
 		captured := func(cause string, routine bool) Command {
 			return CaptureChanges{Read: LogRead{Source: "main", From: s.LogPosition("main"), To: "x"},
-				Tables: []CapturedTable{{Mapping: "m", Revision: m.Revision, Need: cause, Routine: routine}}}
+				Tables: []CapturedTable{{Mapping: "m", Revision: m.Revision, Need: Cause(cause), Routine: routine}}}
 		}
 		var id uint64
 		for step := range strings.FieldsSeq(story + " scan") {
@@ -32,11 +32,11 @@ func TestApproval_IsAutomaticOnlyIfEveryCauseIsRoutine(t *testing.T) {
 			case "cascade", "truncate":
 				c = captured(step, step == "cascade")
 			case "sentence":
-				c = captured(CauseCascade+"parents", false)
+				c = captured("the server does not log the rows that may have cascaded from a change of table parents", false)
 			case "overflow":
-				c = ObserveTable{Mapping: "m", Need: step, Overflow: true}
+				c = ObserveTable{Mapping: "m", Need: Cause(step), Overflow: true}
 			case "restart":
-				c = ObserveServer{Kind: ServerTarget, Name: "cache", Identity: "new", Cause: step}
+				c = ObserveServer{Kind: ServerTarget, Name: "cache", Identity: "new", Cause: Cause(step)}
 			case "scan":
 				options := ReconciliationOptions{Mode: ReconciliationRewrite, Orphans: true}
 				id = do(s, StartReconciliation{Mapping: "m", Need: true, ReconciliationOptions: options}).Reconciliation.ID

@@ -1,7 +1,5 @@
 package fsm
 
-import "strings"
-
 // ReconciliationMode selects what a reconciliation does with confirmed differences.
 type ReconciliationMode string
 
@@ -99,7 +97,7 @@ type Reconciliation struct {
 	Keys        KeyCounts            `cbor:"29,keyasint"`
 	Scan        KeyCursor            `cbor:"30,keyasint"`
 	Removals    uint64               `cbor:"31,keyasint,omitempty"` // approved limit of orphan keys to remove
-	Cause       string               `cbor:"32,keyasint,omitempty"` // why the mapping needed it, if the cluster began it
+	Cause       Cause                `cbor:"32,keyasint,omitempty"` // why the mapping needed it, if the cluster began it
 	// NotComparable has at most NotComparableMax reasons.
 	NotComparable []NotComparable `cbor:"34,keyasint,omitempty"`
 	Routine       bool            `cbor:"35,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
@@ -112,19 +110,21 @@ type Reconciliation struct {
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
+// IsAutomatic reports whether the leader has begun the reconciliation for a need.
+func (p Reconciliation) IsAutomatic() bool { return p.Cause != "" }
+
+// IsScheduled reports whether a schedule has begun the reconciliation.
+func (p Reconciliation) IsScheduled() bool { return p.Slot != 0 }
+
+// IsWhole reports whether the reconciliation is limited to no range, sample or shard.
+func (p Reconciliation) IsWhole() bool {
+	return p.From == "" && p.To == "" && p.SamplePPM == 0 && p.Shards == ""
+}
+
 // Clean reports whether nothing is left to look at: no row differs, has a pending change or could not be compared, and
 // no key lacks its row.
 func (p Reconciliation) Clean() bool {
 	return p.Counts.Differences()+p.Counts.InFlight+p.Counts.NotComparable+p.AllOrphans()+p.Keys.InFlight == 0
-}
-
-// FailureCode returns the code with which the reason of a failed reconciliation begins, such as table_changed, or "".
-func (p Reconciliation) FailureCode() string {
-	code, _, found := strings.Cut(p.Reason, ": ")
-	if !found || p.State != ReconciliationFailed || strings.Trim(code, "abcdefghijklmnopqrstuvwxyz_") != "" {
-		return ""
-	}
-	return code
 }
 
 // Allowance returns the number of repairs that the reconciliation may have made so far without another approval. Filled

@@ -14,8 +14,6 @@ import (
 const (
 	// FormerCleanupsMax limits the cleanups of former keys in one removal.
 	FormerCleanupsMax = 64
-
-	causeRemovalAbandoned = "a removal that did not finish may have deleted some of its keys"
 )
 
 // Removal is the last attempt to remove a mapping together with its keys.
@@ -110,7 +108,7 @@ func (c EndRemoval) apply(s *State) Result {
 	s.mappings.set(m.Name, m)
 
 	if c.Refill {
-		s.needComparison(m.Name, causeRemovalAbandoned)
+		s.needComparison(m.Name, CauseRemovalAbandoned.Cause())
 	}
 	return Result{}
 }

@@ -29,9 +29,6 @@ const (
 	RepeatLast               // their readers have had time to store what they have read
 )
 
-// CauseRepeatsFull is why a mapping needs reconciliation if there was no room to remember its changed rows.
-const CauseRepeatsFull = "more rows have changed than Quiesce can remember for their second removal"
-
 func repeatGroup(mapping string, step RepeatStep) string {
 	return mapping + "\x00" + strconv.Itoa(int(step))
 }
@@ -85,7 +82,7 @@ func (s *cachesync) repeatSingly(row RowRef, at uint64) {
 		s.dropRepeat(old)
 	}
 	if s.repeatSlots+slotsOf(row) > s.capacity.pending/4 {
-		s.need(row.Mapping, CauseRepeatsFull, true)
+		s.need(row.Mapping, CauseRepeatsFull.Cause(), true)
 		return
 	}
 	s.putRepeat(Repeat{Mapping: row.Mapping, PK: row.PK, At: max(at, old.At)})

@@ -120,7 +120,7 @@ func TestRepeat_WithoutRoomAsksForAReconciliationAndHoldsNoEventBack(t *testing.
 		apply(t, s, 1, Entry{Now: s.Now() + 100, Ops: []Op{{Command: settle}}})
 	}
 	need, _ := s.NeedOf("m")
-	if rows, _ := s.Repeats("m"); rows != 2 || s.Pending("m") != 0 || need.Cause != CauseRepeatsFull || need.Latest != s.Now() {
+	if rows, _ := s.Repeats("m"); rows != 2 || s.Pending("m") != 0 || need.Cause.Code() != CauseRepeatsFull || need.Latest != s.Now() {
 		t.Errorf("%d repeats, %d pending, and the need %+v at %d", rows, s.Pending("m"), need, s.Now())
 	}
 }

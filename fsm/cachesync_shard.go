@@ -93,8 +93,8 @@ type ShardChange struct {
 	Shard Shard `cbor:"1,keyasint"`
 	Gone  bool  `cbor:"2,keyasint,omitempty"`
 
-	Need    string `cbor:"3,keyasint,omitempty"` // why the binary log does not say which of its rows have changed
-	Routine bool   `cbor:"4,keyasint,omitempty"` // see Need
+	Need    Cause `cbor:"3,keyasint,omitempty"` // why the binary log does not say which of its rows have changed
+	Routine bool  `cbor:"4,keyasint,omitempty"` // see Need
 
 	KeepsRows bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Need
 }
@@ -174,14 +174,9 @@ func (s *cachesync) changeShard(m *Mapping, change ShardChange) {
 
 	wasLeftOut := existed && m.WhyMisfit(old) != ""
 	if wasLeftOut && !change.Gone && change.Need == "" && m.WhyMisfit(change.Shard) == "" {
-		s.needShard(m.Name, change.Shard, causeFitsAgain, false, false)
+		s.needShard(m.Name, change.Shard, CauseShardFits.Cause(), false, false)
 	}
 }
-
-const (
-	causeFitsAgain = "a shard fits its mapping again, and was not compared meanwhile"
-	causeSpelling  = "the application spells the name of a shard with capital letters, so those keys have missed its changes"
-)
 
 func (s *cachesync) spellShard(mapping string, spelled Shard) {
 	x, exists := s.Shard(mapping, spelled.ID())
@@ -190,7 +185,7 @@ func (s *cachesync) spellShard(mapping string, spelled Shard) {
 	}
 	x.Spelling = spelled.Spelling
 	s.shards.set(shardKey(mapping, x.ID()), x)
-	s.needShard(mapping, x, causeSpelling, true, false)
+	s.needShard(mapping, x, CauseShardSpelling.Cause(), true, false)
 }
 
 // acceptShards notes that somebody has seen all shards of a mapping in its plan.
@@ -219,7 +214,7 @@ func (s *cachesync) judgeShards(before Mapping, misfits []Misfit) Mapping {
 	s.mappings.set(m.Name, m)
 	for _, x := range s.Shards(m.Name) {
 		if before.WhyMisfit(x) != "" && m.WhyMisfit(x) == "" {
-			s.needShard(m.Name, x, causeFitsAgain, false, false)
+			s.needShard(m.Name, x, CauseShardFits.Cause(), false, false)
 		}
 	}
 	return m
@@ -246,7 +241,7 @@ func (s *cachesync) setCaptured(m Mapping, source, identity string) {
 const shardSeparator = "\x00"
 
 // needShard is need for a cause that concerns one shard. If the shard is new, none of the mapping's rows can have gone.
-func (s *cachesync) needShard(mapping string, x Shard, cause string, routine, isNew bool) {
+func (s *cachesync) needShard(mapping string, x Shard, cause Cause, routine, isNew bool) {
 	if cause == "" {
 		return
 	}

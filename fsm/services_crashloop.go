@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // A crash loop is derived from the rows of ended instances. Those are deleted after ten minutes, so the leader also logs each loop.
@@ -18,9 +17,6 @@ const (
 
 	// An instance that has stopped in order during an outage of the cluster is found to be lost so soon after the next election.
 	lossOfOutageWithinMs = 60_000
-
-	// crashCleanExit begins what quiesce run reports when a command ends well without having been asked to, as a cron job does. It is stored.
-	crashCleanExit = "exit code 0"
 )
 
 // Deaths is a series of instances of which each has started after the one before had died. Its times are cluster time.
@@ -151,7 +147,7 @@ func (s *services) wasShutDownSince(service string, since uint64) (was bool) {
 // hasDied reports whether an instance has ended badly although nobody had asked it to stop.
 func (v *Instance) hasDied() bool {
 	if v.Crash != "" {
-		return !strings.HasPrefix(v.Crash, crashCleanExit)
+		return !v.hasExitedCleanly()
 	}
 	return v.State == InstanceLost && v.Ticket == 0
 }

@@ -16,12 +16,6 @@ import (
 //   - If a process with another name has replaced it, or an operator has accepted the lower number, it is skipped and named.
 //   - Otherwise the rollout waits for the service's lost_wait_ms, and fails after all other targets are through.
 
-// The reasons of targets that were lost when their step began. Stored rollouts have these texts, so they must not change.
-const (
-	whyLostAwaited  = "it is lost, and may still be running"
-	whyLostReplaced = "it was lost and is not missed, but may still be running"
-)
-
 // lost reports whether the target stands for a lost instance that has not come back.
 func (t RolloutTarget) lost() bool { return t.Why == whyLostAwaited || t.Why == whyLostReplaced }
 

@@ -147,7 +147,7 @@ func (st *story) command() Command {
 		return st.instanceCommand()
 	case 16:
 		if m, ok := st.s.Mapping(st.name("m", 2)); ok && st.r.IntN(2) == 0 {
-			return ObserveTable{Mapping: m.Name, Index: m.Index * uint64(st.r.IntN(2)), Columns: []byte(st.name("[]", 2)), Changed: []string{"", "gone"}[st.r.IntN(2)], Need: []string{"", "lost"}[st.r.IntN(2)]}
+			return ObserveTable{Mapping: m.Name, Index: m.Index * uint64(st.r.IntN(2)), Columns: []byte(st.name("[]", 2)), Changed: []Cause{"", "gone"}[st.r.IntN(2)], Need: []Cause{"", "lost"}[st.r.IntN(2)]}
 		}
 		return PutMapping{Name: st.name("m", 2), Source: "main", Target: "cache", Table: "t", Spec: []byte("{}"), Columns: []byte("[]")}
 	case 17, 18:
@@ -360,7 +360,7 @@ func (st *story) steering() Command {
 		return DiscardEvents{Rows: []RowRef{st.rowRef()}}
 	case 4:
 		was, _ := st.s.Server(ServerTarget, "cache")
-		return ObserveServer{Kind: ServerTarget, Name: "cache", Before: was.Identity, Identity: st.name("run", 3), Cause: []string{"", "restarted"}[st.r.IntN(2)]}
+		return ObserveServer{Kind: ServerTarget, Name: "cache", Before: was.Identity, Identity: st.name("run", 3), Cause: []Cause{"", "restarted"}[st.r.IntN(2)]}
 	case 5:
 		return ForgetPosition{Source: "main", Reason: "story"}
 	}

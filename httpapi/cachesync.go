@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -144,7 +145,7 @@ func listMappings(v view, q *Named, p *page) api.Mappings {
 }
 
 func mappingOf(v view, m fsm.Mapping) api.Mapping {
-	out := api.Mapping{Name: m.Name, Revision: m.Revision, Spec: m.Spec, Pending: v.Pending(m.Name), Dead: v.Dead(m.Name), Index: m.Index, Changed: m.Changed,
+	out := api.Mapping{Name: m.Name, Revision: m.Revision, Spec: m.Spec, Pending: v.Pending(m.Name), Dead: v.Dead(m.Name), Index: m.Index, Changed: explain.Cause(m.Changed),
 		File: m.File}
 	var columns []struct{ Name, Table string }
 	if m.Changed != "" && json.Unmarshal(m.Columns, &columns) == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -197,7 +198,8 @@ func (s *Server) statsOf(v view) api.OutboxStats {
 }
 
 func needOf(v view, d fsm.Need) *api.NeedsReconciliation {
-	out := &api.NeedsReconciliation{SinceMs: v.since(d.Since), Cause: d.Cause, Reconciliation: d.Reconciliation}
+	out := &api.NeedsReconciliation{SinceMs: v.since(d.Since), Cause: explain.Cause(d.Cause), CauseCode: string(d.Cause.Code()),
+		Reconciliation: d.Reconciliation}
 	switch p, ok := v.Unfinished(d.Mapping); {
 	case ok && p.ID == d.Reconciliation:
 		out.AwaitsApproval = p.State == fsm.ReconciliationAwaitingApproval

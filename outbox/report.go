@@ -7,7 +7,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/incident"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
 )
 
@@ -133,12 +133,12 @@ func (r *report) ops(run *run) []fsm.Op {
 	add(len(renew.Events), renew)
 	add(len(renewDrop.Events), renewDrop)
 	if slices.ContainsFunc(r.items, func(it item) bool { return it.noRoom }) {
-		if command := health.KeysLeftOut(run.log, r.rule.name); command != nil {
+		if command := doubt.KeysLeftOut(run.log, r.rule.name); command != nil {
 			ops = append(ops, fsm.Op{Command: command})
 		}
 	}
 	if at := slices.IndexFunc(r.items, func(it item) bool { return it.foreign != "" }); at >= 0 {
-		if command := health.KeyOfOtherType(run.log, r.rule.name, r.items[at].foreign); command != nil {
+		if command := doubt.KeyOfOtherType(run.log, r.rule.name, r.items[at].foreign); command != nil {
 			ops = append(ops, fsm.Op{Command: command})
 		}
 	}

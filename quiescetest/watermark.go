@@ -11,7 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/watermark"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -82,7 +82,7 @@ func (p *publisher) publish(ctx context.Context) error {
 			if statusOf(s, m).State == api.CacheInStep {
 				asOfMs = nowMs
 			}
-			cache := health.Freshness{Revision: m.Revision, Spec: mapping.SpecOf(m.Spec)}
+			cache := watermark.Freshness{Revision: m.Revision, Spec: mapping.SpecOf(m.Spec)}
 			next.Caches[m.Name] = cache.Watermark(p.last.Caches[m.Name], asOfMs, nowMs)
 			return true
 		})

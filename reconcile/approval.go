@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 )
 
@@ -105,7 +105,7 @@ func (k *keyPhase) needsNoPerson(waiting uint64) bool {
 		// This holds even if the cause has come again since. Otherwise frequent cascades would keep every scan from removing what it has found.
 		return need.Routine
 	}
-	return k.logged.Removals == 0 && k.question.written == waiting && health.MissedFewDeletions(k.logged, record)
+	return k.logged.Removals == 0 && k.question.written == waiting && doubt.MissedFewDeletions(k.logged, record)
 }
 
 // approveItself logs the question and its answer in one entry, so that nobody is alerted.

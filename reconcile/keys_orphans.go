@@ -7,7 +7,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 )
@@ -22,13 +22,13 @@ func (k *keyPhase) noteLeftOrphans(ctx context.Context, record fsm.Mapping, part
 		return nil
 	}
 
-	afterMissed := health.FollowsMissedChanges(k.logged, record)
+	afterMissed := doubt.FollowsMissedChanges(k.logged, record)
 	isOfDeletedRow := func(key extraKey) bool { return afterMissed || key.written }
 	if !slices.ContainsFunc(parts, func(part *keyPart) bool { return slices.ContainsFunc(part.found, isOfDeletedRow) }) {
 		return nil
 	}
 
-	result, err := k.propose(ctx, health.OrphansLeft(k.name))
+	result, err := k.propose(ctx, doubt.OrphansLeft(k.name))
 	if result.Refused() {
 		return fmt.Errorf("%w: %s", errMoved, result.Detail)
 	}
@@ -42,7 +42,7 @@ func (k *keyPhase) countWritten(part *keyPart, s *compare.Suspect, seen *compare
 	found := extraKey{ref: s.Ref, isApproved: k.approval.spend(s.Key, isOwn)}
 
 	// The keys that a fill finds are older than the cache.
-	found.written = k.logged.Cause != fsm.CauseFill && forms.Wrote(k.mapping, s.Key, seen.Held())
+	found.written = k.logged.Cause.Code() != fsm.CauseFill && forms.Wrote(k.mapping, s.Key, seen.Held())
 
 	switch {
 	case k.mayAsk() && !found.isApproved:

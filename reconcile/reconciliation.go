@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,9 +17,10 @@ import (
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/pause"
 )
@@ -196,7 +196,7 @@ func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 		p.mapping = readablePart(p.mapping)
 	}
 	p.log.View(func(s *fsm.State) {
-		p.endsDoubt = health.FollowsMissedChanges(p.logged, record) || health.IsInDoubt(s, record)
+		p.endsDoubt = doubt.FollowsMissedChanges(p.logged, record) || doubt.IsInDoubt(s, record)
 	})
 	p.unproven = p.logged.Counts.InFlight > 0 // whoever has logged these rows has not said why
 	p.index = record.Index
@@ -291,7 +291,7 @@ func (p *reconciliation) mappingRecord() (fsm.Mapping, error) {
 			p.revision, m.Revision)}
 	}
 	if m.Changed != "" {
-		return m, &failure{"table_changed: " + strings.TrimPrefix(m.Changed, "the table changed: ")}
+		return m, &failure{"table_changed: " + explain.TableChange(fsm.TableChangeOf(m.Changed.Detail()))}
 	}
 	if p.index != 0 && m.Index != p.index {
 		return m, errMoved // it continues with the table's new columns
@@ -350,7 +350,7 @@ func (p *reconciliation) finish(ctx context.Context, reason string) error {
 
 // isEvidence reports whether the mapping may keep the result. That ends its doubts, so each doubted key must have got a verdict.
 func (p *reconciliation) isEvidence() (covers bool) {
-	p.log.View(func(s *fsm.State) { covers = health.CoversDoubts(s, p.logged) })
+	p.log.View(func(s *fsm.State) { covers = doubt.CoversDoubts(s, p.logged) })
 
 	lacksVerdicts := p.unproven || p.logged.Keys.InFlight > 0
 	wouldClear := p.endsDoubt && p.logged.Mode == fsm.ReconciliationDryRun && p.logged.Divergent() == 0

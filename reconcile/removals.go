@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
@@ -50,7 +51,7 @@ func (p *reconciliation) paceRemovals(ctx context.Context, n int) error {
 
 	if p.removedAt.IsZero() {
 		p.logger.Warn("keys of a cache may be stale, so all that cannot be verified are invalidated gradually",
-			"cause", p.logged.Cause, "rows_per_second", perSecond, "to_stop", fmt.Sprint("quiesce reconciliation pause ", p.logged.ID))
+			"cause", explain.Cause(p.logged.Cause), "rows_per_second", perSecond, "to_stop", fmt.Sprint("quiesce reconciliation pause ", p.logged.ID))
 	}
 
 	if wait := time.Duration(n)*time.Second/time.Duration(perSecond) - time.Since(p.removedAt); wait > 0 {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/quiescehq/quiesce/internal/cache/compare"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -43,7 +43,7 @@ func (c *roomCheck) isFull(ctx context.Context) bool {
 }
 
 func (c *roomCheck) logLeftOut(ctx context.Context) bool {
-	command := health.KeysLeftOut(c.log, c.mapping)
+	command := doubt.KeysLeftOut(c.log, c.mapping)
 	if command == nil {
 		return true
 	}

@@ -140,6 +140,7 @@ type MappingOutbox struct {
 type NeedsReconciliation struct {
 	SinceMs        uint64 `json:"since_ms"`
 	Cause          string `json:"cause"`
+	CauseCode      string `json:"cause_code,omitempty" doc:"Such as flushed; the wording of cause may change"`
 	Reconciliation uint64 `json:"reconciliation,omitempty" doc:"The reconciliation that was started for this"`
 	AwaitsApproval bool   `json:"awaits_approval,omitempty" doc:"That reconciliation awaits approval"`
 	Behind         uint64 `json:"behind,omitempty" doc:"Another reconciliation of the mapping, which must end first"`

@@ -103,6 +103,7 @@ type Reconciliation struct {
 	Rate           uint64                  `json:"rate,omitempty"`
 	Slot           string                  `json:"slot,omitempty" format:"date-time" doc:"Slot of the schedule that began it"`
 	Cause          string                  `json:"cause,omitempty" doc:"Why the mapping needed it, if the cluster began it"`
+	CauseCode      string                  `json:"cause_code,omitempty" doc:"Such as flushed; the wording of cause may change"`
 	Failure        string                  `json:"failure,omitempty" doc:"Why it has failed, as a code that programs can rely on, such as table_changed or target_full"`
 	Cursor         string                  `json:"cursor,omitempty" doc:"Last compared row key"`
 	Estimate       uint64                  `json:"estimate,omitempty" doc:"Estimated number of rows to compare"`

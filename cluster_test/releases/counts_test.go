@@ -208,7 +208,7 @@ func hasRespelledCache(t *testing.T, state *fsm.State, prefix string) {
 	must(t, json.Unmarshal(m.Columns, &columns))
 
 	change, _ := mapping.SpecOf(m.Spec).Respelled(columns)
-	if change.WasType != "varchar(20)" || !strings.HasPrefix(m.Inactive, mapping.CodeRespelled) {
+	if change.WasType != "varchar(20)" || !m.IsRespelled() {
 		t.Errorf("%s: got the change %+v and the note %q, want keys that were declared for varchar(20)", m.Name, change, m.Inactive)
 	}
 }

@@ -62,7 +62,7 @@ func migratedCacheOf(state *fsm.State, m fsm.Mapping) migratedCache {
 		found.recheck = last.Recheck || (!isKept && isUnfinished)
 	}
 	if m.Miss != nil {
-		found.missed = m.Miss.Cause
+		found.missed = string(m.Miss.Cause)
 	}
 	return found
 }

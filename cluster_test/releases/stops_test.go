@@ -132,7 +132,7 @@ func hasCachesOfLevel11(t *testing.T, state *fsm.State, prefix string) {
 	}
 
 	m := named("waiting")
-	if pending := state.Pending(m.Name); !strings.Contains(m.Changed, "price") || pending != 2 {
+	if pending := state.Pending(m.Name); !strings.Contains(m.Changed.Detail(), "price") || pending != 2 {
 		t.Errorf("%swaiting: got the change %q and %d pending events, want a change of the price and 2", prefix, m.Changed, pending)
 	}
 }

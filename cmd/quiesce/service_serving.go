@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cmd/quiesce/guard"
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/agent"
 )
 
@@ -286,7 +287,7 @@ func (s *serving) crashCause() string {
 	case outcome.Signal != 0:
 		return fmt.Sprintf("exit code %d (%s)", 128+outcome.Signal, ending(outcome))
 	case outcome.Code == 0:
-		return ending(outcome) + " (if that is on purpose, give quiesce run the flag --recycles)"
+		return fsm.CrashCleanExit + " (if that is on purpose, give quiesce run the flag --recycles)"
 	}
 	return ending(outcome)
 }

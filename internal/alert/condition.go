@@ -78,7 +78,7 @@ func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice 
 			add(Notice{Kind: Lag, LagMs: ms, Pending: s.Pending(m.Name)})
 		}
 		if d, ok := s.NeedOf(m.Name); ok {
-			add(Notice{Kind: Need, Cause: d.Cause, Reconciliation: d.Reconciliation, LagMs: since(now, d.Since)})
+			add(Notice{Kind: Need, Cause: explain.Cause(d.Cause), Reconciliation: d.Reconciliation, LagMs: since(now, d.Since)})
 		}
 		return true
 	})

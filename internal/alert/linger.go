@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
 )
 
 // lingering keeps a condition for as long as its cause may be left, although the state no longer shows the condition. A dead letter
@@ -25,7 +25,7 @@ func (l *lingering) keep(s *fsm.State, found map[subject]Notice) {
 		}
 		m, exists := s.Mapping(about.name)
 		hasOrphans := m.Compared != nil && m.Compared.OrphansLeft > 0
-		if exists && (hasOrphans || health.IsInDoubt(s, m)) {
+		if exists && (hasOrphans || doubt.IsInDoubt(s, m)) {
 			found[about] = notice
 		}
 	}

@@ -10,12 +10,15 @@ import (
 // Followed is the effect of a table's change on a mapping.
 type Followed struct {
 	Columns []Column // to use from now on
-	Changed string   // one sentence on why the mapping no longer fits and what to do; empty if it fits
+	Changed string   // why the mapping no longer fits, as a clause; empty if it fits
 	Need    string   // why existing values may have changed although the mapping fits; empty if they have not
 
+	CanConfirm bool // with Changed: the same specification is valid for the new columns
+
 	// These are only set by [Spec.Adapt].
-	Inactive  string // one sentence on the templates and tables that can no longer be followed as they were declared
-	KeepsKeys bool   // each row certainly has the same keys as before
+	Inactive    string // one sentence on the templates and tables that can no longer be followed as they were declared
+	IsRespelled bool   // Inactive begins with a [Respelling]
+	KeepsKeys   bool   // each row certainly has the same keys as before
 }
 
 // Follow compares a table with the columns that the mapping knows. The mapping continues if every existing value keeps
@@ -34,7 +37,7 @@ func (s Spec) Follow(was, now []Column) Followed {
 		}
 		at := slices.IndexFunc(now, func(c Column) bool { return c.Name == old.Name && c.Table == old.Table })
 		if at < 0 {
-			return Followed{Columns: was, Changed: s.changed(now, "column "+old.fullName()+" is gone"+newNames(columnsOf(was, old.Table), columnsOf(now, old.Table)))}
+			return s.changed(was, now, "column "+old.fullName()+" is gone"+newNames(columnsOf(was, old.Table), columnsOf(now, old.Table)))
 		}
 		c := merged[at]
 		refolded := s.Fold != "" && c.Table == "" && slices.Contains(s.keyColumns(), c.Name) && old.folds() != c.folds()
@@ -45,10 +48,10 @@ func (s Spec) Follow(was, now []Column) Followed {
 		changesKeys := role == roleKey && !rejoined && !unpadded && !old.keepsKeys(c)
 		switch {
 		case !old.keepsTexts(c), changesKeys, refolded:
-			return Followed{Columns: was, Changed: s.changed(now, describeChange(old, c))}
+			return s.changed(was, now, describeChange(old, c))
 		case old.IsBoolean() && !c.IsBoolean() && s.writes() && s.formatsAsBool(old):
 			reason := describeChange(old, c) + ", and format bool writes 2 as true in any type but tinyint(1)"
-			return Followed{Columns: was, Changed: s.changed(now, reason)}
+			return s.changed(was, now, reason)
 		case old.Kind != c.Kind && s.Codec == CodecShortFloat: // a DOUBLE has all its digits
 			needs = append(needs, describeChange(old, c))
 		case !old.IsBoolean() && c.IsBoolean() && s.writes() && s.formatsAsBool(old): // a key may have true for 2
@@ -70,7 +73,7 @@ func (s Spec) Follow(was, now []Column) Followed {
 		if invalid, ok := errors.AsType[*InvalidError](err); ok {
 			reason = invalid.Faults[0].Field + " " + invalid.Faults[0].Reason
 		}
-		return Followed{Columns: was, Changed: s.changed(now, reason)}
+		return s.changed(was, now, reason)
 	}
 	return Followed{Columns: merged, Need: strings.Join(needs, "; ")}
 }
@@ -115,17 +118,10 @@ func (s Spec) markMixedIntegers(columns, others []Column) {
 	}
 }
 
-// changed returns the sentence for [Followed].
-func (s Spec) changed(now []Column, reason string) string {
-	if _, err := Compile(s, 0, now); err != nil {
-		return "the table changed: " + reason + "; change the table back, or apply a mapping that fits it"
-	}
-	return "the table changed: " + reason + "; apply the mapping again if its readers can take that, or change the table back"
-}
-
-// TableGone returns the sentence for [Followed] if the table does not exist.
-func (s Spec) TableGone() string {
-	return "the table changed: " + strings.Join(s.Tables(), " or ") + " is gone, or the source's account may not see it; bring it back, or apply a mapping that names another table"
+// changed returns the result for a mapping that no longer fits.
+func (s Spec) changed(was, now []Column, reason string) Followed {
+	_, err := Compile(s, 0, now)
+	return Followed{Columns: was, Changed: reason, CanConfirm: err == nil}
 }
 
 // newNames lists the columns that the mapping does not know, because a missing column may have been renamed.

@@ -66,7 +66,7 @@ func TestFollow_GoesOnWhereKeysAndTextsStayAndSaysElseWhatToDo(t *testing.T) {
 			if again := spec.Follow(got.Columns, is); !reflect.DeepEqual(again.Columns, got.Columns) {
 				t.Errorf("%s %s → %s: what was taken over is not what the next look finds", c.of, c.was, c.is)
 			}
-		case !strings.Contains(got.Changed, c.want) || !strings.Contains(got.Changed, "change the table back") || !reflect.DeepEqual(got.Columns, was):
+		case !strings.Contains(got.Changed, c.want) || !reflect.DeepEqual(got.Columns, was):
 			t.Errorf("%s %s → %s: %+v, want %q", c.of, c.was, c.is, got, c.want)
 		}
 	}

@@ -43,12 +43,16 @@ type Respelling struct {
 	Placeholder string // that probably gives the former form, such as {slug:text}; empty if there is none
 }
 
-// CodeRespelled begins [Followed].Inactive after such a migration. It is part of the stored format, and must never change.
-const CodeRespelled = "after a migration, its keys have another form: "
-
 // String returns the change as a sentence without a full stop. The types come last, because a stored text may be cut off.
 func (r Respelling) String() string {
 	return fmt.Sprintf("a key such as %q has become %q, because column %s was %s and is now %s", r.WasKey, r.NowKey, r.Column, r.WasType, r.NowType)
+}
+
+// StoredRespelling returns the change that the stored columns of a cache show. It returns false if they lack the declared types.
+func (s Spec) StoredRespelling(stored []byte) (Respelling, bool) {
+	var columns []Column
+	_ = json.Unmarshal(stored, &columns) // without them, no change is known
+	return s.Respelled(columns)
 }
 
 // KeepKeyForms adds the declared types to the result of a migration, as far as they matter for the keys. If a key has another form
@@ -69,7 +73,8 @@ func (s Spec) KeepKeyForms(was []Column, next Followed) Followed {
 
 	change, isRespelled := s.Respelled(marked)
 	if isRespelled {
-		next.Inactive = strings.TrimSuffix(CodeRespelled+change.String()+"; "+next.Inactive, "; ")
+		next.Inactive = strings.TrimSuffix(change.String()+"; "+next.Inactive, "; ")
+		next.IsRespelled = true
 	}
 	next.Columns = marked
 

@@ -32,10 +32,9 @@ func (w *wiring) openReaders() error {
 		return err
 	}
 
-	noteUnkeyed := func(name string, row mapping.UnkeyedRow) { w.caches.NoteUnkeyed(name, row) }
 	readsRows := each(w.servers.cfg.Sources, func(source config.SourceConfig) bool { return source.Binlog.ReadRows })
 	captures, err := capture.New(capture.Default(), capture.Parts{Log: w.log, Sources: binlogs, Tables: w.tableChecks.Look, Logger: w.logger,
-		Deliver: w.delivery.DeliverNow, DeliverImages: w.delivery.DeliverImages, Remove: w.delivery.RemoveNow, NoteUnkeyed: noteUnkeyed,
+		Deliver: w.delivery.DeliverNow, DeliverImages: w.delivery.DeliverImages, Remove: w.delivery.RemoveNow, NoteUnkeyed: w.unkeyed.Note,
 		ReadsRows: readsRows, Shards: w.servers.shards, Progress: w.progress, Incidents: w.incidents})
 	if err != nil {
 		return errors.Join(err, closeBinlogs(binlogs))
@@ -43,7 +42,7 @@ func (w *wiring) openReaders() error {
 
 	relays, err := relay.New(w.servers.cfg.Relay(), relay.Parts{Log: w.log, Mapper: rowMapper{w.mappings.Keys, w.tableChecks.Changed},
 		Sources: each(w.servers.outboxes, func(s *mysql.OutboxSource) relay.Source { return s }), Logger: w.logger,
-		NoteUnkeyed: noteUnkeyed, Unused: captures.CapturesAll, Progress: w.progress, Incidents: w.incidents})
+		NoteUnkeyed: w.unkeyed.Note, Unused: captures.CapturesAll, Progress: w.progress, Incidents: w.incidents})
 	if err != nil {
 		return errors.Join(err, closeBinlogs(binlogs))
 	}

@@ -25,6 +25,10 @@ type sharing struct {
 	compiled   *mapping.Cache // with which deliveries and reconciliations render values
 }
 
+func (w *wiring) sharing() sharing {
+	return sharing{w.claims, w.prober, w.servers.targets, w.servers.cfg.File, w.compiled}
+}
+
 // observe adds their reports to the facts of a cache.
 func (s sharing) observe(f *health.Facts) {
 	m := f.Mapping

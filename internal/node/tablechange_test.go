@@ -145,7 +145,7 @@ func (s *shop) caches(t *testing.T, what, table string, want ...string) {
 func (s *shop) changed(name string) (changed string) {
 	s.node.replica.View(func(st *fsm.State) {
 		m, _ := st.Mapping(name)
-		changed = m.Changed
+		changed = string(m.Changed)
 	})
 	return changed
 }

@@ -23,11 +23,12 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/claim"
 	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cache/keyscan"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	cacheplan "github.com/quiescehq/quiesce/internal/cache/plan"
 	"github.com/quiescehq/quiesce/internal/cache/querycache"
 	"github.com/quiescehq/quiesce/internal/cache/repeat"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
-	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/cache/watermark"
 	"github.com/quiescehq/quiesce/internal/cluster/reach"
 	"github.com/quiescehq/quiesce/internal/cluster/replica"
 	"github.com/quiescehq/quiesce/internal/errorrate"
@@ -69,7 +70,8 @@ type wiring struct {
 	compiled *mapping.Cache
 	progress chan struct{} // delivery and the readers wake the barriers through it
 
-	incidents *incident.Board // the tasks note the failures of servers on it, and health reports them
+	incidents *incident.Board         // the tasks note the failures of servers on it, and health reports them
+	unkeyed   *observe.UnkeyedChanges // likewise for the changed rows that cannot have a key
 
 	claims       *claim.Keeper
 	queryCaches  *querycache.Task
@@ -80,7 +82,7 @@ type wiring struct {
 	repeats      *repeat.Task
 	scout        *adopt.Scout
 	scan         *keyscan.Task
-	freshness    health.Offers // health sends it, and failover publishes it as watermarks
+	freshness    watermark.Offers // health sends it, and failover publishes it as watermarks
 	targetChecks *catalog.TargetChecks
 	alerts       *alert.Task
 }
@@ -90,6 +92,7 @@ func (w *work) openTasks(log *replica.Replica, prober *reach.Prober, errorRates 
 	wire := &wiring{work: w, log: log, logger: logger, compiled: &mapping.Cache{}, progress: make(chan struct{}, 1)}
 	w.prober = prober
 	wire.incidents = &incident.Board{Address: w.servers.address}
+	wire.unkeyed = &observe.UnkeyedChanges{Log: log}
 
 	// Write changed rows to Redis, unless another cache has claimed the keys.
 	wire.openClaims()
@@ -188,6 +191,10 @@ func (w *wiring) openCatalog() {
 }
 
 func (w *wiring) openReconciler() (err error) {
+	// The response to a spot check depends only on the state and on the claims, so it needs none of the later tasks.
+	spotRepairs := &health.Repairer{Log: w.log, Logger: w.logger, Policy: health.DefaultPolicy(), Observe: w.sharing().observe,
+		CheckTable: w.tableChecks.Check}
+
 	w.reconciler, err = reconcile.New(w.servers.cfg.Reconciliations(), reconcile.Parts{
 		Log:             w.log,
 		Sources:         each(w.servers.sources, func(s *mysql.Source) reconcile.Source { return s }),
@@ -206,9 +213,7 @@ func (w *wiring) openReconciler() (err error) {
 		AdoptedByOthers: w.claims.AdoptedByOthers,
 		Holds:           w.claims.Holds,
 		Deleted:         w.delivery.NoteUnlistedWrite,
-		Found: func(ctx context.Context, mapping string, found spot.Found) (spot.Remedy, error) {
-			return w.caches.Repairs.RepairSpotted(ctx, mapping, found)
-		},
+		Found:           spotRepairs.RepairSpotted,
 	})
 	return err
 }
@@ -241,7 +246,7 @@ func (w *wiring) openScan() {
 }
 
 func (w *wiring) openFailover() (err error) {
-	w.freshness = health.NewOffers(maps.Keys(w.servers.cfg.Targets))
+	w.freshness = watermark.NewOffers(maps.Keys(w.servers.cfg.Targets))
 	w.failovers, err = failover.New(failover.Default(), failover.Parts{
 		Log:           w.log,
 		Logger:        w.logger,
@@ -261,27 +266,31 @@ func (w *wiring) openHealth() {
 	w.targetChecks = catalog.NewTargetChecks(w.servers.catalogServers(), w.log, w.logger)
 
 	w.caches = health.New(health.Parts{
-		Log:        w.log,
-		Servers:    w.failovers,
-		Relays:     w.readers,
-		Tables:     w.tableChecks,
-		Deliveries: w.delivery,
-		Spots:      w.reconciler,
-		HeldBack:   reconciliationsView{w.reconciler}.heldBack,
-		Templates:  w.scout,
-		Incident:   w.incidents.Of,
-		FenceFault: w.readers.relays.FenceFault,
-		PrefixNote: w.queryCaches.Note,
-		Logger:     w.logger,
-		Shared:     sharing{w.claims, w.prober, w.servers.targets, w.servers.cfg.File, w.compiled}.observe,
-		Horizon:    func(m fsm.Mapping, now uint64) health.Horizon { return health.Horizon(w.repeats.Report(m, now)) },
-		Delivered:  func(mapping string) uint64 { return w.delivery.Share(mapping).Delivered },
-		Rows:       func(m fsm.Mapping) health.Rows { return w.rowsOf(m, w.delivery.Share(m.Name)) },
-		Progress:   w.progress,
-		Offers:     w.freshness,
-		Blocked:    func(mapping string) string { return w.delivery.Share(mapping).Blocked },
+		Log:    w.log,
+		Logger: w.logger,
 
+		Servers:        w.failovers,
+		Incident:       w.incidents.Of,
 		OutboxIncident: w.incidents.OfOutbox,
+		Shared:         w.sharing().observe,
+
+		Tables:     w.tableChecks,
+		Relays:     w.readers,
+		FenceFault: w.readers.relays.FenceFault,
+		Unkeyed:    w.unkeyed,
+		Progress:   w.progress,
+
+		Deliveries: w.delivery,
+		Delivered:  func(mapping string) uint64 { return w.delivery.Share(mapping).Delivered },
+		Blocked:    func(mapping string) string { return w.delivery.Share(mapping).Blocked },
+		Rows:       func(m fsm.Mapping) health.Rows { return w.rowsOf(m, w.delivery.Share(m.Name)) },
+		Horizon:    w.repeats.Report,
+		PrefixNote: w.queryCaches.Note,
+
+		Spots:     w.reconciler,
+		HeldBack:  reconciliationsView{w.reconciler}.heldBack,
+		Templates: w.scout,
+		Offers:    w.freshness,
 	})
 }
 

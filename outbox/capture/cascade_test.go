@@ -203,7 +203,7 @@ func TestCascade_WhoseRowsAreTooManyEndsInAReconciliation(t *testing.T) {
 	if took >= mysql.SnapshotIdleMax && strings.Contains(needs["offers"], "could not be read from the snapshot") {
 		t.Skipf("this machine cannot read a million rows in time; the read has ended after %v", took)
 	}
-	const want = fsm.CauseCascade + "shops, and they are more than 1000000"
+	const want = "the server does not log the rows that may have cascaded from a change of table shops, and they are more than 1000000"
 	if len(keys) < 1_000_000 || needs["offers"] != want {
 		t.Errorf("got %d keys and the needs %q, want the first million and %q", len(keys), needs, want)
 	}

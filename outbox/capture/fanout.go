@@ -251,7 +251,7 @@ func (f *fanOutWorker) advance(ctx context.Context, due []fsm.FanOut) error {
 		pages, rows, err := f.read(ctx, due, childrenPerPage-len(c.Events))
 		if _, isInvalid := errors.AsType[*mapping.KeyError](err); isInvalid || errors.Is(err, mysql.ErrNoIndex) {
 			// No retry would find these children, so their keys would stay stale without a reconciliation.
-			c.Need = fitCause("a parent has changed, and " + err.Error())
+			c.Need = fsm.CauseDescribed.With("a parent has changed, and " + err.Error())
 			break
 		}
 		if err != nil {

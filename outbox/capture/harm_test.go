@@ -106,7 +106,7 @@ func TestCascade_IsRoutineUnlessTheBatchHasAnotherCause(t *testing.T) {
 		w.start()
 		w.drain()
 		w.log.View(func(s *fsm.State) {
-			if need, _ := s.NeedOf("items"); need.Routine != c.routine || !strings.Contains(need.Cause, c.cause) {
+			if need, _ := s.NeedOf("items"); need.Routine != c.routine || !strings.Contains(string(need.Cause), c.cause) {
 				t.Errorf("after %s: %+v", c.statements, need)
 			}
 		})

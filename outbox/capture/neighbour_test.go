@@ -59,7 +59,7 @@ func TestBarrier_WaitsDuringMigrationsOnlyForTheMigratedTable(t *testing.T) {
 
 	w.log.intercept(func(_ context.Context, c fsm.CaptureChanges) (fsm.Result, error) {
 		for _, table := range c.Tables {
-			if table.Need == "" || strings.Contains(table.Need, "was behind") { // a slow machine gets that at the first statement
+			if table.Need == "" || strings.Contains(string(table.Need), "was behind") { // a slow machine gets that at the first statement
 				continue
 			}
 			if items, notes := w.readAsOf("items").After(barrier), w.readAsOf("notes").After(barrier); items || !notes {

@@ -277,7 +277,7 @@ func TestParents_DroppedIndexCausesAReconciliationThatNamesIt(t *testing.T) {
 	harness.Until(w, "the mapping needs a reconciliation", func() (needed bool) {
 		w.log.View(func(s *fsm.State) {
 			need, _ := s.NeedOf("articles")
-			needed = strings.HasSuffix(need.Cause, "ALTER TABLE `articles` ADD INDEX (`user_id`)")
+			needed = strings.HasSuffix(string(need.Cause), "ALTER TABLE `articles` ADD INDEX (`user_id`)")
 		})
 		return needed && !w.fansOut()
 	})

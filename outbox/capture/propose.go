@@ -14,13 +14,9 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/pause"
-	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // This file turns the batches of a session into commands of the Raft log.
-
-// fitCause returns a cause as the replicated state can hold it.
-func fitCause(why string) string { return text.Clip(strings.ToValidUTF8(why, "?"), fsm.ErrorBytesMax) }
 
 // log proposes a batch with the needs of mappings. The tables of those in identify, which must be among them, are identified
 // anew: the need covers whatever happened to them until now.
@@ -48,7 +44,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		m := s.assignment.mappings[name]
 		cause := needs[name]
-		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fitCause(cause.Text), Dropped: cause.Dropped, Surplus: cause.Surplus,
+		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fsm.CauseDescribed.With(cause.Text), Dropped: cause.Dropped, Surplus: cause.Surplus,
 			Routine: cause.Cascade || cause.Deletes, KeepsRows: cause.KeepsRows, DeletedParents: deletedParents[name]}
 		if slices.Contains(identify, name) {
 			t.Captured = s.identity(created, m).String()

@@ -53,7 +53,7 @@ func TestDDL_RowsOfAnUnknownShapeEndInAReconciliation(t *testing.T) {
 	var causes []string
 	w.log.intercept(func(_ context.Context, c fsm.CaptureChanges) (fsm.Result, error) {
 		for _, table := range c.Tables {
-			causes = append(causes, table.Need)
+			causes = append(causes, string(table.Need))
 		}
 		return fsm.Result{}, nil
 	})

@@ -170,11 +170,11 @@ func (s *session) differences(found listing) (changes []fsm.ShardChange) {
 }
 
 // cause returns a sentence about a shard, or "" if there is nothing to say.
-func (s *session) cause(name string, x fsm.Shard, what string) string {
+func (s *session) cause(name string, x fsm.Shard, what string) fsm.Cause {
 	if what == "" {
 		return ""
 	}
-	return fitCause("shard " + x.Shown(s.assignment.mappings[name].Sources) + " " + what)
+	return fsm.CauseDescribed.With("shard " + x.Shown(s.assignment.mappings[name].Sources) + " " + what)
 }
 
 // checkListings logs what the listings that the stream has passed show beyond the log. If that is anything, the session ends.

@@ -108,7 +108,7 @@ func (r *recorder) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, er
 	}
 	for _, t := range c.Tables {
 		if t.Need != "" {
-			r.needs[t.Mapping] = t.Need
+			r.needs[t.Mapping] = string(t.Need)
 		}
 	}
 	return results, nil

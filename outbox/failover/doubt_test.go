@@ -111,9 +111,9 @@ func TestNeed_NewOneDoesNotWaitForWhatTheLastOneAsks(t *testing.T) {
 	m.Must(t, fsm.StartReconciliation{Mapping: "orders", ReconciliationOptions: fsm.ReconciliationOptions{Mode: fsm.ReconciliationRewrite}})
 	m.View(func(s *fsm.State) { p, _ := s.Unfinished("orders"); theirs = p.ID })
 	m.Must(t, fsm.AskForApproval{ID: theirs, ApprovalFor: fsm.ApproveCap, Reason: "more differ"})
-	m.Must(t, fsm.ObserveServer{Kind: fsm.ServerTarget, Name: "cache", Before: "x", Identity: "y", Cause: need})
+	m.Must(t, fsm.ObserveServer{Kind: fsm.ServerTarget, Name: "cache", Before: "x", Identity: "y", Cause: fsm.Cause(need)})
 	d.Look(t.Context())
-	if now := m.reconciliationOf("carts"); now.ID == held.ID || now.State != fsm.ReconciliationRunning || now.Cause != need {
+	if now := m.reconciliationOf("carts"); now.ID == held.ID || now.State != fsm.ReconciliationRunning || string(now.Cause) != need {
 		t.Errorf("the new need has %+v", now)
 	}
 	m.View(func(s *fsm.State) {
@@ -126,7 +126,7 @@ func TestNeed_NewOneDoesNotWaitForWhatTheLastOneAsks(t *testing.T) {
 	})
 	m.Must(t, fsm.CancelReconciliation{ID: theirs})
 	d.Look(t.Context())
-	if now := m.reconciliationOf("orders"); now.Cause != need {
+	if now := m.reconciliationOf("orders"); string(now.Cause) != need {
 		t.Errorf("after somebody's reconciliation: %+v", now)
 	}
 }
@@ -174,7 +174,7 @@ func TestNeed_HealedMappingIsReconciledAtOnce(t *testing.T) {
 	for _, changed := range []string{"column note is gone", ""} {
 		var record fsm.Mapping
 		m.View(func(s *fsm.State) { record, _ = s.Mapping("orders") })
-		m.Must(t, fsm.ObserveTable{Mapping: "orders", Index: record.Index, Changed: changed})
+		m.Must(t, fsm.ObserveTable{Mapping: "orders", Index: record.Index, Changed: fsm.Cause(changed)})
 		d.Look(t.Context())
 		if now := m.reconciliationOf("orders"); (now.ID != failed.ID && now.State == fsm.ReconciliationRunning) != (changed == "") {
 			t.Errorf("change %q: %+v", changed, now)

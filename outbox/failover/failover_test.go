@@ -21,7 +21,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/backend/incident"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/watermark"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
@@ -60,7 +60,7 @@ func (m *memory) newTask(t *testing.T, config Config, sources map[string]Source,
 		Sources:       sources,
 		Memory:        m,
 		Incidents:     &incident.Board{},
-		Offers:        health.NewOffers(maps.Keys(targets)),
+		Offers:        watermark.NewOffers(maps.Keys(targets)),
 		Leads:         func(context.Context) error { return nil },
 		SourceMoved:   func(string) {},
 		CapturedSince: func(string, time.Time) bool { return false },

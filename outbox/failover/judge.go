@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cache/health"
 )
 
 // stamp is the value of a marker. A server that has it has every delivery that had ended before it was made.
@@ -47,7 +47,7 @@ type observation struct {
 
 // loss describes which writes a target may have lost.
 type loss struct {
-	why     string    // "" if none
+	why     fsm.Cause // "" if none
 	since   time.Time // all earlier writes are there; zero if that is unknown
 	emptied bool      // keys are gone, but no old values are back
 }
@@ -62,7 +62,7 @@ type judge struct {
 }
 
 func (j *judge) lossOf(seen observation) (out loss) {
-	replaced, why := j.replaced(seen), "Redis has gone back to older data"
+	replaced, why := j.replaced(seen), fsm.Cause("Redis has gone back to older data")
 	if replaced {
 		why = "the Redis server was restarted or replaced"
 	}
@@ -96,7 +96,7 @@ func (j *judge) lossOf(seen observation) (out loss) {
 	case gone && (replaced || out.why != ""):
 		return loss{why: why + ", and has lost its data"}
 	case gone:
-		return loss{why: health.CodeFlushed, emptied: true}
+		return loss{why: fsm.CauseFlushed.Cause(), emptied: true}
 	case j.restartedUnseen(seen):
 		return loss{why: "a new Redis server may have been restarted after it got its slots"}
 	case restartedEmpty:

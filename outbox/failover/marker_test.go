@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 )
 
 // marked is a watch of a real Redis that looks only when the test says so.
@@ -37,7 +38,7 @@ func newMarked(t *testing.T, config rediscache.Config) *marked {
 	return w
 }
 
-func (w *marked) look() Sighting {
+func (w *marked) look() observe.Server {
 	w.t.Helper()
 	for began := time.Now(); time.Since(began) < patience; <-time.After(10 * time.Millisecond) {
 		w.watch.look(w.t.Context())
@@ -46,7 +47,7 @@ func (w *marked) look() Sighting {
 		}
 	}
 	w.t.Fatal("the target is never seen")
-	return Sighting{}
+	return observe.Server{}
 }
 
 func (w *marked) do(addr string, command ...any) any {

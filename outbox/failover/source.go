@@ -10,6 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/backend/incident"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/explain"
 )
 
 // lifeSuffix names the record that has a source's life: see markersSuffix.
@@ -85,7 +86,7 @@ func (w *sourceWatch) look(ctx context.Context) {
 		return
 	}
 	if cause != "" {
-		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", cause)
+		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", explain.Cause(cause))
 	}
 
 	w.captured = w.captured || captured
@@ -133,14 +134,14 @@ func (w *sourceWatch) doubtHistory(ctx context.Context) bool {
 	}
 
 	if len(needs) > 0 {
-		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", cause)
+		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", explain.Cause(cause))
 	}
 	return true
 }
 
 // compare returns why the source's mappings need reconciliation. byCapture means that capture will find any loss.
 // ok is false if the server did not answer.
-func (w *sourceWatch) compare(ctx context.Context, replaced, restarted bool, now mysql.Position) (cause string, byCapture, ok bool) {
+func (w *sourceWatch) compare(ctx context.Context, replaced, restarted bool, now mysql.Position) (cause fsm.Cause, byCapture, ok bool) {
 	var position string
 	w.task.Log.View(func(s *fsm.State) { position = s.LogPosition(w.name) })
 

@@ -14,6 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/backend/incident"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
@@ -119,7 +120,7 @@ func (w *targetWatch) look(ctx context.Context) {
 		return
 	}
 
-	sighting := Sighting{At: asked}
+	sighting := observe.Server{At: asked}
 	if err = cmp.Or(err, unwritten); err != nil {
 		sighting.Unmarked = "it would go unnoticed if Redis lost its data: " + err.Error()
 	}
@@ -163,7 +164,7 @@ func lastWritten(s *fsm.State) uint64 {
 
 // repair logs the consequences of a loss and the target's identity. It returns false if the log did not take them.
 func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscache.Identity, lost loss) bool {
-	log := w.task.Logger.With("target", w.name, "reason", lost.why)
+	log := w.task.Logger.With("target", w.name, "reason", explain.Cause(lost.why))
 	repeated := !lost.since.IsZero() && w.task.repeat(ctx, lost.since, func(m fsm.Mapping) bool { return m.Target == w.name })
 	switch {
 	case lost.why == "":

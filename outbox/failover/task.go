@@ -12,7 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/backend/incident"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/watermark"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 )
 
@@ -65,8 +65,8 @@ type Parts struct {
 	Targets   map[string]Target
 	Sources   map[string]Source
 	Memory    Memory
-	Incidents *incident.Board // is told the result of each probe
-	Offers    health.Offers   // what the watermarks may say
+	Incidents *incident.Board  // is told the result of each probe
+	Offers    watermark.Offers // what the watermarks may say
 
 	// Leads returns nil if this node has been the only leader at some time during the call.
 	Leads func(context.Context) error
@@ -156,7 +156,7 @@ func (t *Task) propose(ctx context.Context, commands ...fsm.Command) ([]fsm.Resu
 }
 
 // observe stores the identity of a server, unless nothing has changed. It returns false if the log did not take it.
-func (t *Task) observe(ctx context.Context, known fsm.Server, identity, cause string) bool {
+func (t *Task) observe(ctx context.Context, known fsm.Server, identity string, cause fsm.Cause) bool {
 	if known.Identity == identity && cause == "" {
 		return true
 	}

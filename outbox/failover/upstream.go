@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 )
 
 // A replica without read_only passes for a primary. It counts as having answered only up to the last look whose received
@@ -62,7 +63,7 @@ type upstreamWatch struct {
 }
 
 // sighting returns the sighting of a source that has answered at a time. ok is false if it, or the log, did not answer.
-func (w *sourceWatch) sighting(ctx context.Context, server string, asked time.Time) (s Sighting, ok bool) {
+func (w *sourceWatch) sighting(ctx context.Context, server string, asked time.Time) (s observe.Server, ok bool) {
 	now, err := w.source.Upstream(ctx)
 	if err != nil {
 		return s, false
@@ -82,7 +83,7 @@ func (w *sourceWatch) sighting(ctx context.Context, server string, asked time.Ti
 	if record.server == "" || counted.Absent() || (now.Primary && now.Hidden) {
 		w.upstream.waiting = nil
 		w.upstream.applied = asked
-		return Sighting{At: asked}, true
+		return observe.Server{At: asked}, true
 	}
 	return w.upstream.follow(w.name, upstreamLook{counted, asked}), true
 }
@@ -121,17 +122,17 @@ func (w *upstreamWatch) update(record replicaRecord, server string, now mysql.Up
 	return replicaRecord{server: server, peers: slices.Sorted(maps.Keys(looks))}
 }
 
-func (w *upstreamWatch) follow(source string, now upstreamLook) Sighting {
+func (w *upstreamWatch) follow(source string, now upstreamLook) observe.Server {
 	if now.Hidden {
 		const text = "source %s replicates from another server, or did so, and its account may not see how far it has come; " +
 			"%s, and otherwise grant the privilege"
-		return Sighting{At: now.asked, Next: now.Grant(), Unverified: fmt.Sprintf(text, source, mysql.PrimaryAdvice(source))}
+		return observe.Server{At: now.asked, Next: now.Grant(), Unverified: fmt.Sprintf(text, source, mysql.PrimaryAdvice(source))}
 	}
 
 	if why, remedy := now.Stopped(); why != "" {
 		w.waiting = nil
 		const text = "%s has stopped (%s); %s, and otherwise %s"
-		return Sighting{At: w.applied, Replicates: true, Silent: fmt.Sprintf(text, now.Name(), why, mysql.PrimaryAdvice(source), remedy)}
+		return observe.Server{At: w.applied, Replicates: true, Silent: fmt.Sprintf(text, now.Name(), why, mysql.PrimaryAdvice(source), remedy)}
 	}
 
 	switch {
@@ -146,7 +147,7 @@ func (w *upstreamWatch) follow(source string, now upstreamLook) Sighting {
 		w.waiting = &now
 	}
 
-	s := Sighting{At: w.applied, Replicates: true}
+	s := observe.Server{At: w.applied, Replicates: true}
 	if w.waiting != nil {
 		s.Silent = fmt.Sprintf("%s is at least %v behind", now.Name(), now.asked.Sub(w.waiting.asked).Truncate(time.Second))
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/watermark"
 )
 
 // A watermark tells readers as of when a cache is current. Package health knows that moment. The watch of the target writes it,
@@ -81,7 +81,7 @@ func (w *watermarks) clockBefore(moment time.Time, runID string) int64 {
 }
 
 // publish writes the watermarks of all caches of the target, unless they have not changed or were written a moment ago.
-func (w *targetWatch) publish(ctx context.Context, caches []health.Freshness) {
+func (w *targetWatch) publish(ctx context.Context, caches []watermark.Freshness) {
 	if time.Since(w.publishedAt) < publishGap {
 		return
 	}
@@ -111,7 +111,7 @@ func (w *targetWatch) publish(ctx context.Context, caches []health.Freshness) {
 }
 
 // publishAt writes the watermarks beside one marker. If Redis has other ones than expected, as a new leader finds, it only learns them.
-func (w *targetWatch) publishAt(ctx context.Context, m rediscache.Marker, caches []health.Freshness) error {
+func (w *targetWatch) publishAt(ctx context.Context, m rediscache.Marker, caches []watermark.Freshness) error {
 	old, text := w.texts[m.Key], w.textFor(m, caches)
 	stored, err := w.target.SwapWatermarks(ctx, w.previous, m, w.field(), old, text)
 	w.texts[m.Key] = stored
@@ -122,7 +122,7 @@ func (w *targetWatch) publishAt(ctx context.Context, m rediscache.Marker, caches
 }
 
 // textFor returns the watermarks that belong beside a marker, or "" if there is no cache.
-func (w *targetWatch) textFor(m rediscache.Marker, caches []health.Freshness) string {
+func (w *targetWatch) textFor(m rediscache.Marker, caches []watermark.Freshness) string {
 	if len(caches) == 0 {
 		return ""
 	}

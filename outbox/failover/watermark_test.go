@@ -14,7 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/watermark"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -22,7 +22,7 @@ import (
 func (w *marked) vouch(moment time.Time) {
 	for range 2 {
 		w.watch.publishedAt = time.Time{}
-		w.watch.publish(w.t.Context(), []health.Freshness{{Cache: "pages", Revision: 1, Spec: mapping.Spec{Mode: mapping.Invalidate}, AsOf: moment}})
+		w.watch.publish(w.t.Context(), []watermark.Freshness{{Cache: "pages", Revision: 1, Spec: mapping.Spec{Mode: mapping.Invalidate}, AsOf: moment}})
 	}
 }
 
@@ -98,9 +98,9 @@ func TestWatermark_TakesOneCommandForAnyNumberOfCaches(t *testing.T) {
 	server := services.OwnRedis(t)
 	w := newMarked(t, rediscache.Config{Addr: server.Addr})
 	w.wantAdvance(server)
-	caches := make([]health.Freshness, 200)
+	caches := make([]watermark.Freshness, 200)
 	for i := range caches {
-		caches[i] = health.Freshness{Cache: fmt.Sprint("cache", i), AsOf: time.Now()}
+		caches[i] = watermark.Freshness{Cache: fmt.Sprint("cache", i), AsOf: time.Now()}
 	}
 	server.Do("CONFIG", "RESETSTAT")
 	w.watch.publishedAt = time.Time{}

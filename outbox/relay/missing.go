@@ -16,12 +16,6 @@ import (
 // Direct and prepared events need no such table. So a new leader that finds none gives a gap only to the caches whose record shows that
 // they have had it. The gap ends that record, so a cache that does without the table needs only one repair.
 
-// A later leader recognizes the gap and the need by these texts, so they are part of the stored format and must never change.
-const (
-	codeTableMissing  = "changes may have been lost with the outbox table"
-	codeTableReturned = "the outbox table was missing for a time"
-)
-
 const usersNotedEvery = 5 * time.Second
 
 // tableMemory is what a mover has logged about the existence of its table.
@@ -43,7 +37,7 @@ func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 	m.task.Log.View(func(s *fsm.State) {
 		for _, record := range usersOfTable(s, m.name) {
 			need, _ := s.NeedOf(record.Name)
-			awaitsReturn := hasTableGap(record) && need.Cause != codeTableReturned
+			awaitsReturn := hasTableGap(record) && need.Cause.Code() != fsm.CauseOutboxBack
 			hadTable := record.HadOutbox || m.table.isKnown
 			if mapping.SpecOf(record.Spec).Way == mapping.WayTrigger {
 				hadTable = record.Origin != "" // the table comes with the triggers
@@ -52,9 +46,9 @@ func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 			switch {
 			case isMissing && hadTable:
 				next.gapped = append(next.gapped, record.Name)
-				marks = append(marks, observe.GapWithDeletions(record.Name, codeTableMissing))
+				marks = append(marks, observe.GapWithDeletions(record.Name, fsm.CauseOutboxMissing.Cause()))
 			case !isMissing && (awaitsReturn || slices.Contains(m.table.gapped, record.Name)):
-				marks = append(marks, observe.OutboxReturned(record.Name, codeTableReturned))
+				marks = append(marks, observe.OutboxReturned(record.Name, fsm.CauseOutboxBack.Cause()))
 			}
 		}
 	})
@@ -101,5 +95,5 @@ func usersOfTable(s *fsm.State, source string) (users []fsm.Mapping) {
 }
 
 func hasTableGap(record fsm.Mapping) bool {
-	return record.Miss != nil && record.Miss.Cause == codeTableMissing
+	return record.Miss != nil && record.Miss.Cause.Code() == fsm.CauseOutboxMissing
 }

@@ -216,10 +216,10 @@ func (m *mover) enqueue(ctx context.Context, rows []fsm.RowRef) error {
 // an application that writes invalid keys must not cause one reconciliation after another.
 func (m *mover) need(ctx context.Context, rows sorted, marks []fsm.ObserveTable) error {
 	for _, name := range slices.Sorted(maps.Keys(rows.whole)) {
-		marks = append(marks, observe.RepairNeeded(name, rows.whole[name]))
+		marks = append(marks, observe.RepairNeeded(name, fsm.CauseDescribed.With(rows.whole[name])))
 	}
 	for _, name := range slices.Sorted(maps.Keys(rows.missed)) {
-		marks = append(marks, observe.GapWithDeletions(name, rows.missed[name]))
+		marks = append(marks, observe.GapWithDeletions(name, fsm.CauseDescribed.With(rows.missed[name])))
 	}
 	for _, mark := range marks {
 		result, err := m.task.propose(ctx, mark)

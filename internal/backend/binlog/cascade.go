@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -110,7 +109,8 @@ func (s *Stream) cascade(ctx context.Context, parent *watched, changes parentCha
 		s.noteDeleted(parent, changes.all)
 	}
 	for _, name := range changes.mappings {
-		s.found.add(name, Cause{Text: fmt.Sprintf("%s%s, and %v", fsm.CauseCascade, parent.name.table, err), Cascade: true})
+		why := fmt.Sprintf("the server does not log the rows that may have cascaded from a change of table %s, and %v", parent.name.table, err)
+		s.found.add(name, Cause{Text: why, Cascade: true})
 	}
 }
 

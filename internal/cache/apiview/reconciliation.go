@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/secret"
 	"github.com/quiescehq/quiesce/internal/util/text"
@@ -31,7 +32,8 @@ func Reconciliation(x fsm.Reconciliation, nowMs uint64) api.Reconciliation {
 		Mode: string(x.Mode), Range: Range(x.ReconciliationOptions), Orphans: x.Orphans, FillMissing: x.Fill,
 		Cap: x.Cap, CapPercent: x.CapPercent, Allowance: x.Allowance(), Removals: x.Removals, ConfirmDelayMs: x.ConfirmMs, Rate: x.RateMax,
 		State: string(x.State), Phase: api.ReconciliationPhaseRows, ApprovalFor: string(x.ApprovalFor), Cursor: x.Cursor,
-		Cause: x.Cause, Reason: secret.StoredError(x.Reason), Failure: x.FailureCode(),
+		Cause: explain.Cause(x.Cause), CauseCode: string(x.Cause.Code()),
+		Reason: secret.StoredError(x.Reason), Failure: x.FailureCode(),
 		AgeMs: nowMs - min(nowMs, x.StartedAt), TookMs: x.FinishedAt - min(x.FinishedAt, x.StartedAt),
 		Counts: counts(x.Counts), Filled: x.Filled, UncheckedKeys: x.Unchecked.Keys, UncheckedRows: x.Unchecked.Rows,
 		Expected: digest(x.Expected), Actual: digest(x.Actual), Estimate: x.Estimate, Percent: percent(x),

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -13,9 +13,6 @@ const (
 	causeOtherWay        = "it no longer follows the binary log, so the changes that had not been read are lost"
 	causeUnreadOutbox    = "it has changed to the binary log while the outbox table could not be read"
 )
-
-// CauseWrongTriggers is why a cache needs a repair when its triggers work again.
-const CauseWrongTriggers = "its triggers were not in their place for a time"
 
 // backlogOf returns what becomes of the unfinished work of a mapping if a planned mapping replaces it.
 func (m Mappings) backlogOf(present fsm.Mapping, planned *mapping.Mapping) (b fsm.Backlog) {
@@ -36,9 +33,9 @@ func (m Mappings) backlogOf(present fsm.Mapping, planned *mapping.Mapping) (b fs
 	}
 
 	if parseOrigin(present.Origin).misses() { // the new revision has no origin, so no check would notice that the triggers are back
-		b.Need = CauseWrongTriggers
+		b.Need = fsm.CauseWrongTriggers.Cause()
 	} else if sameTable && present.Inactive != "" && followsMore(is, former.Spec()) {
-		b.Need = fsm.CauseReactivated
+		b.Need = fsm.CauseReactivated.Cause()
 	} else if b.Unreadable {
 		b.Need = causeOtherKeyColumns
 	} else if was.Way == mapping.WayBinlog && is.Way != mapping.WayBinlog {
@@ -47,7 +44,7 @@ func (m Mappings) backlogOf(present fsm.Mapping, planned *mapping.Mapping) (b fs
 		b.Need = causeUnreadOutbox // its barriers no longer wait for the rows that are stuck there
 	}
 	if was.Target == is.Target {
-		m.log.View(func(s *fsm.State) { b.Miss = health.InheritedMiss(s, present) })
+		m.log.View(func(s *fsm.State) { b.Miss = doubt.InheritedMiss(s, present) })
 	}
 	return b
 }

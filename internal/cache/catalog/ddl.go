@@ -8,7 +8,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/pause"
@@ -34,7 +34,7 @@ const (
 type ddlLooks struct {
 	asked chan struct{}
 	begun time.Time // of the last look, unless that has failed
-	last  health.DDLLook
+	last  observe.DDLLook
 
 	ids       map[string]origin // by mapping
 	idsReadAt time.Time         // when their reading ended
@@ -102,7 +102,7 @@ func (c *TableChecks) serveDDLLooks(ctx context.Context, source string) {
 
 		c.mu.Lock()
 		if err == nil {
-			t.last = health.DDLLook{SeenAsOf: began}
+			t.last = observe.DDLLook{SeenAsOf: began}
 		} else {
 			t.begun = time.Time{}
 			t.last.Failure = PublicReason(err)

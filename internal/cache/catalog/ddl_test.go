@@ -95,7 +95,7 @@ func (c *checkedCache) expectNeed(after, cause string) {
 	var need fsm.Need
 	var needed bool
 	c.state.View(func(s *fsm.State) { need, needed = s.NeedOf("m") })
-	if needed != (cause != "") || !strings.Contains(need.Cause, cause) {
+	if needed != (cause != "") || !strings.Contains(string(need.Cause), cause) {
 		c.Fatalf("after %s, the cache needs a repair because %q, want %q", after, need.Cause, cause)
 	}
 	if needed {

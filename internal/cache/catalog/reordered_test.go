@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -50,7 +50,7 @@ func TestColumns_ThatChangedPlacesUnwatchedMayHaveHiddenADeletion(t *testing.T) 
 		checks := NewTableChecks(Servers{}, log, slog.New(slog.DiscardHandler))
 		checks.sources["main"] = c.now
 		if c.isWatched {
-			checks.seen["t"] = sighting{Way: health.Way{Checked: time.Now()}}
+			checks.seen["t"] = sighting{Way: observe.Way{Checked: time.Now()}}
 		}
 		if !checks.Look(t.Context(), "t") {
 			t.Fatalf("%+v: got no change of the record", c)

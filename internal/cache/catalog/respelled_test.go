@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -39,7 +38,7 @@ func TestRespelling_WithoutDeclaredTypesLastsUntilTheCacheIsDeclaredAgain(t *tes
 			t.Fatal(err)
 		}
 		log.Must(t, fsm.ObserveTable{Mapping: "t", Index: stored().Index, Columns: columns, Inactive: inactive})
-		if was = followed.Columns; !health.IsRespelled(stored()) {
+		if was = followed.Columns; !stored().IsRespelled() {
 			t.Fatalf("got no doubt for the columns %s", columns)
 		}
 	}

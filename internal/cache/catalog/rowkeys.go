@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/cache/shard"
-
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -242,7 +242,7 @@ func (m Mappings) completeKey(ctx context.Context, source shard.Rows, rule *mapp
 // Look reads a row and its keys in the cache.
 func (m Mappings) Look(ctx context.Context, record fsm.Mapping, key string) (api.KeyCheck, error) {
 	if record.Changed != "" {
-		return api.KeyCheck{}, fmt.Errorf("%w: %s", ErrTableChanged, record.Changed)
+		return api.KeyCheck{}, fmt.Errorf("%w: %s", ErrTableChanged, explain.Cause(record.Changed))
 	}
 	rule, err := m.compile(record)
 	if err != nil {

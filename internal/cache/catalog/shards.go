@@ -11,7 +11,6 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
-	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -183,7 +182,7 @@ func (m Mappings) shardFindings(name string, spec mapping.Spec, shards []fsm.Sha
 
 	for _, misfit := range misfits {
 		x := shards[slices.IndexFunc(shards, func(x fsm.Shard) bool { return x.Shape == misfit.Shape })]
-		why, _, _ := strings.Cut(misfit.Why, "; ") // its advice is for a table that has changed
+		why := fsm.TableChangeOf(misfit.Why).What // its remedy is for a table that has changed
 		all = append(all, mysql.Finding{Level: level, Field: "shards", Reason: fmt.Sprintf("%s differs from the other tables (%s); "+
 			"make them alike, leave the column out with --exclude, or the table with --skip-tables", x.Shown(spec.Sources), why)})
 	}
@@ -205,7 +204,7 @@ func nameFindings(spec mapping.Spec, shards []fsm.Shard) []mysql.Finding {
 	for _, x := range shards {
 		names = append(names, shard.NameOf(x))
 	}
-	if odd := health.OddShards(spec, shards); len(odd) > 0 {
+	if odd := shard.Odd(spec, shards); len(odd) > 0 {
 		return []mysql.Finding{{Level: mysql.LevelWarning, Field: "shards", Reason: odd[0].Shown(spec.Sources) +
 			" is named unlike the other tables, and its rows get keys too; if it is a copy, list it under skip_tables (--skip-tables)"}}
 	}
@@ -276,7 +275,7 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 	}
 	found := new(observe.Shards(record, columns, fit.Misfits))
 	if !sameColumns && fit.Need != "" {
-		found.Need = text.Clip("the tables changed: "+fit.Need, fsm.ErrorBytesMax)
+		found.Need = fsm.CauseDescribed.With("the tables changed: " + fit.Need)
 		found.KeepsRows = fit.KeepsKeys && fit.Inactive == "" // the rows of a shard without a key column were not read
 	}
 	found.Inactive = inactive
@@ -284,8 +283,8 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 }
 
 // observeShards is [TableChecks.observe] for a sharded mapping. Its reader lists the tables, but a TRUNCATE does not show in that list.
-func (c *TableChecks) observeShards(ctx context.Context, record fsm.Mapping) health.Way {
-	way := health.Way{Name: api.WayBinlog}
+func (c *TableChecks) observeShards(ctx context.Context, record fsm.Mapping) observe.Way {
+	way := observe.Way{Name: api.WayBinlog}
 	for _, source := range record.Sources {
 		if c.Capture == nil {
 			break

@@ -15,9 +15,10 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/coalesce"
 	"github.com/quiescehq/quiesce/internal/util/pause"
@@ -59,7 +60,7 @@ type fingerprinted interface {
 
 // TableChecks compares mappings with their tables: twice a minute as a task of the leader, and when a delivery, a
 // reconciliation or a key does not fit its mapping. It adds a harmless change to the mapping's record. Any other change
-// stops the mapping, and the record then says what to do. It also checks how changes arrive: see [health.Way].
+// stops the mapping, and the record then says what to do. It also checks how changes arrive: see [observe.Way].
 type TableChecks struct {
 	Capture Capture // set before the first use; nil: no source has a binlog account
 	// Progress gets a signal, if it has room, when a look for DDL has ended. It is set before the first use.
@@ -210,7 +211,7 @@ func (c *TableChecks) lookLately(ctx context.Context, record fsm.Mapping) (now f
 }
 
 // Changed returns why a mapping no longer fits its table, or "".
-func (c *TableChecks) Changed(name string) string { return c.record(name).Changed }
+func (c *TableChecks) Changed(name string) string { return explain.Cause(c.record(name).Changed) }
 
 func (c *TableChecks) record(name string) (record fsm.Mapping) {
 	c.log.View(func(s *fsm.State) { record, _ = s.Mapping(name) })
@@ -247,13 +248,13 @@ func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now
 	now = c.record(record.Name)
 	switch {
 	case now.Changed != "" && now.Changed != record.Changed:
-		c.logger.Warn("a mapping does not match its table any more; changed rows only lose their keys", "mapping", record.Name, "reason", now.Changed)
+		c.logger.Warn("a mapping does not match its table any more; changed rows only lose their keys", "mapping", record.Name, "reason", explain.Cause(now.Changed))
 	case now.Inactive != "" && now.Inactive != record.Inactive:
-		c.logger.Warn("some keys of an adopted cache may no longer be invalidated", "mapping", record.Name, "reason", now.Inactive)
+		c.logger.Warn("some keys of an adopted cache may no longer be invalidated", "mapping", record.Name, "reason", explain.Inactive(now))
 	case record.Changed != "" && now.Changed == "":
 		c.logger.Info("a mapping matches its table again", "mapping", record.Name)
 	case now.Index != record.Index:
-		c.logger.Info("a mapped table has changed; the mapping still works", "mapping", record.Name, "needs_reconciliation", found.Need)
+		c.logger.Info("a mapped table has changed; the mapping still works", "mapping", record.Name, "needs_reconciliation", explain.Cause(found.Need))
 	}
 	return now, present, nil
 }
@@ -277,10 +278,12 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 		return found, nil, err
 	}
 	is, err := presentColumns(ctx, source, spec)
-	followed := mapping.Followed{Columns: was, Changed: spec.TableGone()}
+	followed := mapping.Followed{Columns: was}
+	change := fsm.TableChange{What: strings.Join(spec.Tables(), " or "), Remedy: fsm.RemedyRestore}
 	switch {
 	case err == nil:
 		followed = spec.Adapt(was, is)
+		change = observe.TableChange(followed)
 		c.renamed.Store(record.Name, spec.RenamedColumn(was, is))
 	case !errors.Is(err, mysql.ErrTableChanged):
 		return nil, nil, err
@@ -289,15 +292,21 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 	if err != nil {
 		return nil, nil, err
 	}
-	if string(columns) == string(record.Columns) && followed.Changed == record.Changed {
+
+	var changed fsm.Cause
+	if change.What != "" {
+		changed = fsm.CauseTableChanged.With(change.Stored())
+	}
+	if string(columns) == string(record.Columns) && changed == record.Changed {
 		return nil, is, nil
 	}
-	found := &fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Columns: columns, Changed: text.Clip(followed.Changed, fsm.ErrorBytesMax)}
-	if found.Need = found.Changed; found.Changed == "" && followed.Need != "" {
-		found.Need = text.Clip("the table changed: "+followed.Need, fsm.ErrorBytesMax)
+
+	found := &fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Columns: columns, Changed: changed, Need: changed}
+	if changed == "" && followed.Need != "" {
+		found.Need = fsm.CauseTableChanged.With(followed.Need)
 		found.KeepsRows = followed.KeepsKeys && spec.Way == mapping.WayBinlog // capture judges what else the migration has done
 		if record.Inactive != "" && !found.KeepsRows {
-			found.Need = fsm.CauseReactivated
+			found.Need = fsm.CauseReactivated.Cause()
 		}
 	}
 
@@ -313,16 +322,22 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 // storedAfter returns the columns of a mapping after a change of its table, and what the mapping no longer follows.
 func storedAfter(record fsm.Mapping, followed mapping.Followed) (columns []byte, inactive string, err error) {
 	columns, err = json.Marshal(followed.Columns)
-	inactive = text.Clip(followed.Inactive, fsm.ErrorBytesMax)
+	inactive = followed.Inactive
+	if followed.IsRespelled {
+		inactive = fsm.InactiveByRespelling(inactive)
+	}
+	inactive = text.Clip(inactive, fsm.ErrorBytesMax)
 
 	// If the keys got another form during an upgrade, the record lacks their declared types. No later migration can then show that
 	// the form is back, so only a person ends the doubt.
-	if _, knowsTypes := health.Respelling(record); health.IsRespelled(record) && !knowsTypes {
+	_, knowsTypes := mapping.SpecOf(record.Spec).StoredRespelling(record.Columns)
+	staysRespelled := record.IsRespelled() && !knowsTypes
+	if staysRespelled {
 		inactive = record.Inactive
 	}
 
 	// The state ignores a declaration that equals the record byte for byte. With this line break, a confirmation never does.
-	if strings.HasPrefix(inactive, mapping.CodeRespelled) {
+	if followed.IsRespelled || staysRespelled {
 		columns = append(columns, '\n')
 	}
 	return columns, inactive, err
@@ -359,7 +374,7 @@ func (c *TableChecks) findings(ctx context.Context, name string) (out []mysql.Fi
 	}
 	now, columns, _ := c.followOrFail(ctx, record)
 	if now.Changed != "" {
-		out = append(out, mysql.Finding{Level: mysql.LevelWarning, Field: "table", Reason: now.Changed})
+		out = append(out, mysql.Finding{Level: mysql.LevelWarning, Field: "table", Reason: explain.Cause(now.Changed)})
 	}
 	if way, _, err := c.observe(ctx, record, columns, c.Way(record).Name == api.WayTrigger, time.Now()); err == nil && way.Fault+way.Doubt != "" {
 		out = append(out, mysql.Finding{Level: mysql.LevelWarning, Field: "table", Reason: strings.TrimSuffix(way.Fault+way.Doubt+": "+way.Next, ": ")})

@@ -126,7 +126,7 @@ func TestTableChecks_LookSeldomAndBelieveNoSilence(t *testing.T) {
 		t.Errorf("%d looks at the table in a moment", w.looks)
 	}
 	w.down = mysql.ErrTableChanged
-	if !checks.Look(t.Context(), "m") || !strings.Contains(checks.record("m").Changed, "t is gone") {
+	if !checks.Look(t.Context(), "m") || !strings.Contains(checks.record("m").Changed.Detail(), "t is gone") {
 		t.Errorf("%+v", checks.record("m"))
 	}
 }

@@ -12,10 +12,8 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
-	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Capture is the reader of binary logs.
@@ -28,7 +26,7 @@ type Capture interface {
 
 // sighting is what this leader knows of one mapping.
 type sighting struct {
-	health.Way
+	observe.Way
 	revision uint64    // of the mapping when it was last tried
 	index    uint64    // of its record then
 	tried    time.Time // when that try began
@@ -39,7 +37,7 @@ type sighting struct {
 }
 
 // Way returns a mapping's way. It may be called within Log.View.
-func (c *TableChecks) Way(m fsm.Mapping) health.Way {
+func (c *TableChecks) Way(m fsm.Mapping) observe.Way {
 	c.mu.Lock()
 	seen, looks := c.seen[m.Name], c.ddlLooks[m.Source]
 	isOutdated := looks.outdates(m.Name, seen)
@@ -50,7 +48,7 @@ func (c *TableChecks) Way(m fsm.Mapping) health.Way {
 
 	switch {
 	case seen.revision != m.Revision || seen.Name == "":
-		seen.Way = health.Way{Name: c.declaredWay(m)}
+		seen.Way = observe.Way{Name: c.declaredWay(m)}
 	case seen.index != m.Index || isOutdated: // the table has changed since, and may have lost its triggers
 		seen.Checked = time.Time{}
 	}
@@ -109,7 +107,7 @@ func (c *TableChecks) check(caller context.Context, listed fsm.Mapping, began ti
 	}
 
 	if err != nil {
-		now.Way, now.origin = health.Way{}, before.origin
+		now.Way, now.origin = observe.Way{}, before.origin
 		if before.index == now.index {
 			now.Way, now.ids, now.triggers = before.Way, before.ids, before.triggers
 		}
@@ -168,7 +166,7 @@ func digest(s string) string {
 // observe asks the source about a mapping's way. One that does not name a way needs triggers once it was seen to have some.
 func (c *TableChecks) observe(ctx context.Context, record fsm.Mapping, columns []mapping.Column, hadTriggers bool,
 	since time.Time,
-) (way health.Way, found origin, err error) {
+) (way observe.Way, found origin, err error) {
 	spec, outbox := mapping.SpecOf(record.Spec), c.outboxes[record.Source]
 	switch way.Name = c.declaredWay(record); {
 	case way.Name == api.WayTrigger && outbox == nil:
@@ -246,8 +244,8 @@ func originOf(storage mysql.Storage, spec mapping.Spec) origin {
 
 // observeFiltered is observe for the way binlog. A server that filters its log judges DDL by the session's default database, so
 // the log may lack a TRUNCATE of any table. Only InnoDB's ids of the tables show that.
-func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, spec mapping.Spec, since time.Time) (health.Way, origin, error) {
-	way, filter := health.Way{Name: api.WayBinlog}, ""
+func (c *TableChecks) observeFiltered(ctx context.Context, record fsm.Mapping, spec mapping.Spec, since time.Time) (observe.Way, origin, error) {
+	way, filter := observe.Way{Name: api.WayBinlog}, ""
 	if c.Capture != nil {
 		filter = c.Capture.CaptureFilter(ctx, record.Source)
 	}
@@ -342,7 +340,7 @@ func (c *TableChecks) keptOutbox(source, former, present string) bool {
 
 // conclude logs what follows from an observation, and returns the origin to remember. Changes were missed while the
 // triggers were wrong, so a mapping needs reconciliation when they are lost, and again when they are back.
-func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before sighting, way health.Way, found origin) (string, error) {
+func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before sighting, way observe.Way, found origin) (string, error) {
 	known := record.Origin
 	if before.revision == record.Revision {
 		known = cmp.Or(known, before.origin)
@@ -371,10 +369,10 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 	case found.misses() && known == "" && record.Compared == nil && mapping.SpecOf(record.Spec).Way != "":
 		return "", nil // its triggers are being created, and a fill follows
 	case found.misses():
-		command.Need = text.Clip(way.Fault, fsm.ErrorBytesMax)
+		command.Need = fsm.CauseDescribed.With(way.Fault)
 	case was.misses():
 		c.logger.Info("the triggers of a mapping are complete again", "mapping", record.Name)
-		command.Need = CauseWrongTriggers
+		command.Need = fsm.CauseWrongTriggers.Cause()
 	case differs(was.triggers, found.triggers):
 		command.Need = "its triggers were created anew, as by a restore"
 	case differs(was.table, found.table) && mapping.SpecOf(record.Spec).Mode == mapping.Invalidate: // its repair empties the cache, which an ALTER TABLE must not cause

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
 )
 
@@ -23,7 +23,7 @@ func TestCheck_ACallerThatGivesUpCastsNoDoubtAndTheNextRoundChecks(t *testing.T)
 	checks := NewTableChecks(Servers{}, w, slog.New(slog.DiscardHandler))
 	checks.sources["s"], checks.outboxes["s"] = w, w
 	checks.Round(t.Context())
-	way := func() health.Way { return checks.Way(checks.record("m")) }
+	way := func() observe.Way { return checks.Way(checks.record("m")) }
 	before := way()
 
 	gone, cancel := context.WithCancel(t.Context())

@@ -14,7 +14,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -299,7 +299,7 @@ func (c *cluster) lookLater() {
 	c.look()
 }
 
-func (c *cluster) rival() health.Claim {
+func (c *cluster) rival() observe.Claim {
 	rival, _ := c.Rival(c.record())
 	return rival
 }
@@ -314,7 +314,7 @@ func TestClaims_CopyNeverWritesWhateverHappensToTheOriginal(t *testing.T) {
 		events[r.IntN(len(events))]()
 		copied.look()
 		claims := original.redis.Client.HGet(t.Context(), claimsKey, "claims").Val()
-		if !copied.holds() || original.rival() != (health.Claim{}) || original.needsRepair() || strings.Contains(claims, "restored") {
+		if !copied.holds() || original.rival() != (observe.Claim{}) || original.needsRepair() || strings.Contains(claims, "restored") {
 			t.Fatalf("at step %d the copy has %+v, and the original %+v", step, copied.rival(), original.rival())
 		}
 	}

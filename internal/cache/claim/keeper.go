@@ -11,12 +11,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quiescehq/quiesce/internal/cache/shard"
-
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/coalesce"
@@ -54,7 +53,7 @@ type view struct {
 	isRead bool // Redis has answered a look of this term
 
 	denied bool
-	rivals map[string]health.Claim // by cache
+	rivals map[string]observe.Claim // by cache
 	own    []Claim
 	others []Claim // that are living, and have not stopped
 }
@@ -103,13 +102,13 @@ func (k *Keeper) Holds(m fsm.Mapping) bool {
 }
 
 // Rival returns the cache that wants the same keys as a given one. unseen means that the account may not read the claims.
-func (k *Keeper) Rival(m fsm.Mapping) (rival health.Claim, unseen bool) {
+func (k *Keeper) Rival(m fsm.Mapping) (rival observe.Claim, unseen bool) {
 	if v := k.viewOf(m.Target); v != nil {
 		rival = v.rivals[m.Name]
 		unseen = v.denied
 	}
 	if m.Claim.Holds() && !rival.Stopped { // this term has not looked yet
-		rival = health.Claim{Rival: m.Claim.Rival, Stopped: true, Restored: m.Claim.Idle}
+		rival = observe.Claim{Rival: m.Claim.Rival, Stopped: true, Restored: m.Claim.Idle}
 	}
 	return rival, unseen
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 )
 
 // A cluster that has restored another one's backup may replace that cluster, or be a copy of it. Its caches are idle at first: they
@@ -46,7 +46,7 @@ type signsOfLife struct {
 }
 
 // decideIdle returns the verdict on an idle cache. It changes the stored part of its claim if there is a decision.
-func (w *watch) decideIdle(ctx context.Context, c Claim, s *standing, source string) health.Claim {
+func (w *watch) decideIdle(ctx context.Context, c Claim, s *standing, source string) observe.Claim {
 	original := w.signsOfOriginal(c, s.stored.Origin)
 	state := restoreStateOf(s.stored)
 	switch {
@@ -58,11 +58,11 @@ func (w *watch) decideIdle(ctx context.Context, c Claim, s *standing, source str
 		state = w.stateAfterSilence(ctx, s.stored, source, original.hasClaim)
 	}
 
-	verdict := health.Claim{Stopped: true, Restored: true}
+	verdict := observe.Claim{Stopped: true, Restored: true}
 	switch state {
 	case replacing:
 		s.stored.Idle = false
-		return health.Claim{}
+		return observe.Claim{}
 	case yielding:
 		s.stored.Rival = cmp.Or(s.stored.Rival, original.name)
 		verdict.Rival = s.stored.Rival

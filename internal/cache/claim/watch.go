@@ -10,7 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/tempo"
@@ -43,7 +43,7 @@ type watch struct {
 // standing holds the state of one cache's claim between two looks.
 type standing struct {
 	since   int64
-	rival   health.Claim
+	rival   observe.Claim
 	spoiled bool // a rival may have written its keys since the last reconciliation was asked for
 
 	stored fsm.Claim // what the log should have
@@ -185,7 +185,7 @@ func (w *watch) judge(ctx context.Context, c *Claim, record fsm.Mapping) {
 	}
 
 	wasIdle := s.stored.Idle
-	var now health.Claim
+	var now observe.Claim
 	if wasIdle {
 		now = w.decideIdle(ctx, *c, s, record.Source)
 		s.since = w.sinceOf(*c, others)
@@ -216,7 +216,7 @@ func (s *standing) takeOver(c Claim, others []Other) {
 		}
 	}
 	s.spoiled = s.spoiled || s.stored.Holds()
-	s.rival = health.Claim{}
+	s.rival = observe.Claim{}
 	s.stored = fsm.Claim{}
 }
 
@@ -247,7 +247,7 @@ func (w *watch) sinceOf(c Claim, others []Other) int64 {
 
 // verdict returns the rival that matters most: one for which the cache stops, or else one that has not stopped yet. It changes the
 // stored part of the claim when the cache stops or goes on.
-func (w *watch) verdict(c Claim, s *standing, others []Other) (found health.Claim) {
+func (w *watch) verdict(c Claim, s *standing, others []Other) (found observe.Claim) {
 	c.Stopped = s.stored.Rival != ""
 	for _, rival := range others {
 		if !c.rivals(rival.Claim) || c.replaces(rival) {
@@ -262,18 +262,18 @@ func (w *watch) verdict(c Claim, s *standing, others []Other) (found health.Clai
 			if active {
 				s.rivalAlive = time.Now()
 			}
-			return health.Claim{Rival: s.stored.Rival, Stopped: true, RivalSilent: !rival.Living()}
+			return observe.Claim{Rival: s.stored.Rival, Stopped: true, RivalSilent: !rival.Living()}
 		}
 
 		mattersMore := found.Rival == "" || !rival.Stopped
 		if active && mattersMore {
-			found = health.Claim{Rival: rival.String(), RivalStopped: rival.Stopped}
+			found = observe.Claim{Rival: rival.String(), RivalStopped: rival.Stopped}
 		}
 	}
 
 	if c.Stopped && !w.rivalWasRemoved(s) {
 		isGone := time.Since(w.emptySince) > putBackWithin && time.Since(s.rivalAlive) > livingFor
-		return health.Claim{Rival: s.stored.Rival, Stopped: true, RivalSilent: isGone}
+		return observe.Claim{Rival: s.stored.Rival, Stopped: true, RivalSilent: isGone}
 	}
 	s.stored.Rival = ""
 	return found
@@ -320,7 +320,7 @@ func (w *watch) log(ctx context.Context) {
 }
 
 func (w *watch) view(wanted []Claim) *view {
-	v := &view{denied: w.denied, rivals: map[string]health.Claim{}, own: wanted}
+	v := &view{denied: w.denied, rivals: map[string]observe.Claim{}, own: wanted}
 	for name, s := range w.caches {
 		v.rivals[name] = s.rival
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/mapping/forms"
 	"github.com/quiescehq/quiesce/internal/util/tempo"
@@ -25,11 +26,11 @@ func (f *Facts) inactive() *finding {
 	if f.Mapping.Inactive == "" {
 		return nil
 	}
-	if IsRespelled(f.Mapping) {
+	if f.Mapping.IsRespelled() {
 		return f.respelled()
 	}
 
-	why := f.Mapping.Inactive + ", because a column or table is gone or has an unusable type. Its other keys are still invalidated"
+	why := explain.Inactive(f.Mapping) + ", because a column or table is gone or has an unusable type. Its other keys are still invalidated"
 	if f.Way.Renamed != "" {
 		return unknown(api.CacheTableChanged, why+". The column seems to have been renamed", f.refitCommand())
 	}
@@ -172,7 +173,7 @@ func (f *Facts) mayHaveOldKeys() bool {
 	removed := (needed && removesUnchecked(need)) || wereRemoved
 
 	f.State.Reconciliations(f.Mapping.Revision, func(p fsm.Reconciliation) bool {
-		removesAll := p.Mapping == f.Mapping.Name && p.Mode == fsm.ReconciliationInvalidate && isWhole(p)
+		removesAll := p.Mapping == f.Mapping.Name && p.Mode == fsm.ReconciliationInvalidate && p.IsWhole()
 		removed = removed || (removesAll && p.State == fsm.ReconciliationDone)
 		return !removed
 	})

@@ -67,5 +67,5 @@ func (t *Task) storeAges(ctx context.Context) {
 	}
 
 	command := fsm.ObserveServer{Kind: fsm.ServerTarget, Name: agesRecord, Before: stored.Identity, Identity: entries.String()}
-	_, _ = leader.Propose(ctx, t.Log, t.Repairs.Policy.ProposeTimeout, command) // after a failure, the next call finds the same difference
+	_, _ = leader.Propose(ctx, t.Log, t.repairs.Policy.ProposeTimeout, command) // after a failure, the next call finds the same difference
 }

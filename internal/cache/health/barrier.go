@@ -7,6 +7,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -188,7 +189,7 @@ func (b *barrier) markAgain(f *Facts, of *mark) {
 
 // unanswered returns a finding unless the target and a source have answered late enough for a barrier. Only a new
 // answer shows that a replica has applied what it had received.
-func (t *Task) unanswered(f *Facts, b *barrier, name string, source Server) (found *finding) {
+func (t *Task) unanswered(f *Facts, b *barrier, name string, source observe.Server) (found *finding) {
 	target := t.Servers.Seen(fsm.ServerTarget, f.Mapping.Target)
 	followedSince := t.barriersOf(f.Mapping).since
 	needed := b.probe.answersNeededFrom(b.moment, followedSince)
@@ -230,7 +231,7 @@ func laterOf(a, b time.Time) time.Time {
 	return b
 }
 
-func silent(reason string, kind fsm.ServerKind, name string, server Server) *finding {
+func silent(reason string, kind fsm.ServerKind, name string, server observe.Server) *finding {
 	if server.Silent != "" {
 		return behind(reason, fmt.Sprintf("waiting for %s %s, whose %s", kind, name, server.Silent), "")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 )
 
 // withLeader runs a test in a bubble, with a leader that has led for some time.
@@ -135,7 +136,7 @@ func TestBarrier_ThatEndsBeforeItsFirstStepIsNotCurrent(t *testing.T) {
 func TestBarrier_ReadsAReplicaAfterItHasCaughtUp(t *testing.T) {
 	t.Parallel()
 	withLeader(t, func(_ *testing.T, w *running) {
-		w.observe(func() { w.source = Server{At: time.Now().Add(-time.Millisecond), Replicates: true} })
+		w.observe(func() { w.source = observe.Server{At: time.Now().Add(-time.Millisecond), Replicates: true} })
 		answer := w.barrier("orders")
 		w.expectWaiting(answer, "the replica may lag")
 		w.observe(func() { w.source.At, w.unread = time.Now(), true })

@@ -116,7 +116,7 @@ func (f *Facts) withReconciliation(found *finding) *finding {
 		found.state = api.CacheRepairing
 	}
 
-	if p.Mode == fsm.ReconciliationInvalidate && isAutomatic(p) {
+	if p.Mode == fsm.ReconciliationInvalidate && p.IsAutomatic() {
 		removed := max(p.Unchecked.Keys, p.Counts.Repaired)
 		found.why += fmt.Sprintf(" and removes the keys gradually, %d so far (to stop it: quiesce reconciliation pause %d)", removed, p.ID)
 	}
@@ -128,6 +128,3 @@ func (f *Facts) withReconciliation(found *finding) *finding {
 	}
 	return found
 }
-
-// isAutomatic reports whether the leader has begun a reconciliation for a need.
-func isAutomatic(p fsm.Reconciliation) bool { return p.Cause != "" }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // pendingExaminedMax is the longest queue of events in which a repair's own are looked for.
@@ -52,7 +52,7 @@ func FormerKeys(s *fsm.State, cache string) (all []api.FormerKeys) {
 		}
 		all = append(all, api.FormerKeys{Cache: f.Mapping, Target: f.Target, Templates: spec.Templates(), Patterns: spec.KeyPatterns(),
 			Owned: spec.OwnsPrefix, Note: fmt.Sprintf("its former keys %s are no longer updated; %s%s --yes removes them",
-				strings.Join(spec.Templates(), ", "), condition, CleanupCommand(f.Mapping, spec))})
+				strings.Join(spec.Templates(), ", "), condition, explain.CleanupCommand(f.Mapping, spec))})
 	}
 	return all
 }
@@ -63,17 +63,4 @@ func hasTarget(s *fsm.State, name string) (found bool) {
 		return !found
 	})
 	return found
-}
-
-// CleanupCommand returns the command that counts the keys which a cache has written by a former specification.
-func CleanupCommand(name string, former mapping.Spec) string {
-	command := "quiesce cleanup new --target " + former.Target
-	for _, pattern := range former.KeyPatterns() {
-		command += " --pattern " + text.Shell(pattern)
-	}
-	command += " --mapping " + name
-	for _, template := range former.Templates() {
-		command += " --template " + text.Shell(template)
-	}
-	return command
 }

@@ -15,6 +15,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -192,7 +194,7 @@ func (s *story) showBarrier() {
 
 func (s *story) do(command fsm.Command) fsm.Result { return s.Must(s.t, command) }
 
-func (s *story) need(cause string) { s.do(fsm.ObserveTable{Mapping: "orders", Need: cause}) }
+func (s *story) need(cause fsm.Cause) { s.do(fsm.ObserveTable{Mapping: "orders", Need: cause}) }
 
 func (s *story) cascade() {
 	s.do(fsm.ObserveTable{Mapping: "orders", Need: "a cascade", Overflow: true})
@@ -233,7 +235,7 @@ func (s *story) askForApproval(id uint64) {
 func (s *story) changeTable(changed string) {
 	var record fsm.Mapping
 	s.View(func(state *fsm.State) { record, _ = state.Mapping("orders") })
-	s.do(fsm.ObserveTable{Mapping: "orders", Index: record.Index, Changed: changed, Need: changed})
+	s.do(fsm.ObserveTable{Mapping: "orders", Index: record.Index, Changed: fsm.Cause(changed), Need: fsm.Cause(changed)})
 }
 
 func (s *story) startScheduled() uint64 {
@@ -283,11 +285,11 @@ func (s *story) leaveKeysOut() {
 	s.need("flushed")
 	id := s.repairing()
 	s.limitMemory(95)
-	s.do(KeysLeftOut(s.Log, "orders"))
+	s.do(doubt.KeysLeftOut(s.Log, "orders"))
 	s.do(fsm.FinishReconciliation{ID: id, Keep: true})
 }
 
-func (s *story) meet(rival Claim) {
+func (s *story) meet(rival observe.Claim) {
 	rival.Rival = "cache orders (table staging.orders) of cluster 7f"
 	s.shared = func(f *Facts) { f.Claim = rival }
 }
@@ -360,7 +362,7 @@ var stories = []struct {
 	}},
 	{"a changed row cannot have a key", func(s *story) {
 		s.pass(time.Second)
-		s.task.NoteUnkeyed("orders", mapping.UnkeyedRow{Why: "its title has a colon"})
+		s.task.Unkeyed.Note("orders", mapping.UnkeyedRow{Why: "its title has a colon"})
 	}},
 	{"a change was refused", func(s *story) { s.do(fsm.ObserveTable{Mapping: "orders", Miss: "a change was refused"}) }},
 
@@ -492,7 +494,7 @@ var stories = []struct {
 	{"a repair may not remove the keys of deleted rows", func(s *story) {
 		s.need("truncated")
 		id := s.repairing()
-		s.do(OrphansLeft("orders"))
+		s.do(doubt.OrphansLeft("orders"))
 		s.foundOrphans(id)
 		s.do(fsm.FinishReconciliation{ID: id, Keep: true})
 	}},
@@ -549,16 +551,16 @@ var stories = []struct {
 	}},
 	{"Redis is full, and evicts keys", func(s *story) { s.evicts = true; s.leaveKeysOut() }},
 	{"a table is truncated while Redis is full", func(s *story) { s.evicts = true; s.leaveKeysOut(); s.need("truncated") }},
-	{"another cache had the keys first", func(s *story) { s.meet(Claim{Stopped: true}); s.need("flushed") }},
-	{"that cache is silent", func(s *story) { s.meet(Claim{Stopped: true, RivalSilent: true}) }},
-	{"the backup of another cluster was just restored", func(s *story) { s.shared = func(f *Facts) { f.Claim = Claim{Stopped: true, Restored: true} } }},
-	{"that cluster is at work", func(s *story) { s.meet(Claim{Stopped: true, Restored: true}) }},
+	{"another cache had the keys first", func(s *story) { s.meet(observe.Claim{Stopped: true}); s.need("flushed") }},
+	{"that cache is silent", func(s *story) { s.meet(observe.Claim{Stopped: true, RivalSilent: true}) }},
+	{"the backup of another cluster was just restored", func(s *story) { s.shared = func(f *Facts) { f.Claim = observe.Claim{Stopped: true, Restored: true} } }},
+	{"that cluster is at work", func(s *story) { s.meet(observe.Claim{Stopped: true, Restored: true}) }},
 	{"a copy of a shard appears", func(s *story) { s.shards(nil, "orders_0_bak") }},
 	{"a table of another kind matches", func(s *story) { s.shards([]string{"orders_tags"}, "orders_tags") }},
 	{"a migration has reached one shard", func(s *story) { s.shards([]string{"orders_2"}) }},
 	{"it has reached most", func(s *story) { s.shards([]string{"orders_1", "orders_2"}) }},
-	{"another cache begins to use the keys", func(s *story) { s.meet(Claim{}) }},
-	{"that cache has stopped", func(s *story) { s.meet(Claim{RivalStopped: true}) }},
+	{"another cache begins to use the keys", func(s *story) { s.meet(observe.Claim{}) }},
+	{"that cache has stopped", func(s *story) { s.meet(observe.Claim{RivalStopped: true}) }},
 	{"the leader lacks an account", func(s *story) { s.shared = func(f *Facts) { f.LacksAccount = "the leader lacks an account" } }},
 	{"a node means another Redis", func(s *story) { s.shared = func(f *Facts) { f.OtherServers = "n3 leads to another server" } }},
 	{"the Redis account has the rights of an earlier release", func(s *story) {
@@ -568,10 +570,10 @@ var stories = []struct {
 	}},
 	{"another program spoils the keys after each repair", func(s *story) {
 		for range 3 {
-			s.need(codeSpotted)
+			s.need(fsm.CauseSpotted.Cause())
 			s.do(fsm.FinishReconciliation{ID: s.repairing(), Keep: true})
 		}
-		s.need(codeSpotted)
+		s.need(fsm.CauseSpotted.Cause())
 	}},
 	{"a fill waits for the changes of its table", func(s *story) {
 		s.unfollowed.Store(true)

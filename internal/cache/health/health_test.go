@@ -12,10 +12,11 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/cache/watermark"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
-	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // world is a real state, and observations that are all good until the test changes one.
@@ -32,7 +33,7 @@ type world struct {
 	misspelled spot.Spelling
 	unread     bool
 	blocked    string
-	way        Way
+	way        observe.Way
 	spots      spot.Report
 	unsettled  bool      // a spot check that was asked for does not end
 	delivered  time.Time // when the last delivery of the row began
@@ -47,7 +48,7 @@ type world struct {
 type tables struct{ tableChecks }
 
 type tableChecks interface {
-	Way(fsm.Mapping) Way
+	Way(fsm.Mapping) observe.Way
 	Follows(fsm.Mapping) bool
 	Check(context.Context, string)
 }
@@ -72,14 +73,14 @@ func (r relays) OutboxDrained(string, uint64) bool { return !r.unread }
 func (r relays) BinlogDrained(string, uint64) bool { return !r.unread }
 func (relays) Nudge(string) bool                   { return true }
 func (*world) Nudge(fsm.ServerKind, string)        {}
-func (*world) Room(string) Room                    { return Room{} }
+func (*world) Room(string) observe.Room            { return observe.Room{} }
 func (*world) Follows(fsm.Mapping) bool            { return true }
 func (w *world) Check(context.Context, string)     { w.way.Checked = time.Now() }
 
 // Way has a look for truncated tables that ends at once, unless the test has set another.
-func (w *world) Way(fsm.Mapping) Way {
+func (w *world) Way(fsm.Mapping) observe.Way {
 	way := w.way
-	way.DDLLook = cmp.Or(way.DDLLook, DDLLook{SeenAsOf: time.Now()})
+	way.DDLLook = cmp.Or(way.DDLLook, observe.DDLLook{SeenAsOf: time.Now()})
 	return way
 }
 
@@ -103,11 +104,11 @@ func (w *world) AskForSpotCheck(fsm.Mapping, time.Time) {
 
 func (w *world) blockedBy(string) string { return w.blocked }
 
-func (w *world) Seen(kind fsm.ServerKind, _ string) Server {
+func (w *world) Seen(kind fsm.ServerKind, _ string) observe.Server {
 	if kind == w.silent {
-		return Server{}
+		return observe.Server{}
 	}
-	return Server{At: time.Now(), Unmarked: w.unmarked}
+	return observe.Server{At: time.Now(), Unmarked: w.unmarked}
 }
 
 func (w *world) OtherSpelling(fsm.Mapping) spot.Spelling { return w.misspelled }
@@ -125,7 +126,8 @@ func (w *world) parts() Parts {
 		Deliveries:     w,
 		Spots:          w,
 		Templates:      w,
-		Offers:         Offers{},
+		Unkeyed:        &observe.UnkeyedChanges{Log: w.Log},
+		Offers:         watermark.Offers{},
 		Progress:       w.progress,
 		Blocked:        w.blockedBy,
 		Incident:       func(fsm.ServerKind, string, string) *api.Incident { return nil },
@@ -134,14 +136,14 @@ func (w *world) parts() Parts {
 		FenceFault:     func(string) (why, next string) { return "", "" },
 		Rows:           func(fsm.Mapping) Rows { return Rows{} },
 		HeldBack:       func(uint64) string { return "" },
-		Horizon:        func(fsm.Mapping, uint64) Horizon { return Horizon{} },
+		Horizon:        func(fsm.Mapping, uint64) observe.Horizon { return observe.Horizon{} },
 		Shared:         func(*Facts) {},
 		PrefixNote:     func(string, []string) string { return "" },
 	}
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{Log: solo.New("n1"), t: t, way: Way{Name: api.WayTrigger, Checked: time.Now()}}
+	w := &world{Log: solo.New("n1"), t: t, way: observe.Way{Name: api.WayTrigger, Checked: time.Now()}}
 	w.task = New(w.parts())
 	w.task.caches = map[string]*barriers{}
 	w.put(`{"mode":"write_through"}`)
@@ -297,23 +299,4 @@ func TestWait_NeedsASpotCheckOfItsOwn(t *testing.T) {
 			cancel()
 		}
 	})
-}
-
-// The state of earlier releases has these texts, and their nodes compare them too.
-func TestCauses_StayAsTheyWereStored(t *testing.T) {
-	t.Parallel()
-	for code, stored := range map[string]string{
-		CodeFlushed:           "Redis was flushed, or has evicted keys",
-		codeOutOfMemory:       "Redis has used 90 % of its maxmemory, so the keys of some rows were not added",
-		codeMemoryFreed:       "Redis has room again for the keys that were left out",
-		codeSpotted:           "a spot check has found keys that differ from the table",
-		codeOrphansLeft:       "keys of deleted rows are left in Redis",
-		codeOtherType:         "a key of another type was not removed: ",
-		mapping.CodeRespelled: "after a migration, its keys have another form: ",
-		fsm.CauseFill:         "the cache was added or changed",
-	} {
-		if code != stored {
-			t.Errorf("%q is a stored code, and must not become %q", stored, code)
-		}
-	}
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/repeat"
 )
 
 // running is a world whose tasks run as they do on a leader. Its fields are what the watchers see.
 type running struct {
 	*world
-	source, target Server // with a zero time, the server answers all the time
+	source, target observe.Server // with a zero time, the server answers all the time
 	unmatched      string
 	evicts         bool
 	shared         func(*Facts)
@@ -37,7 +38,7 @@ func (w *running) lead() {
 
 	removeAll := func(context.Context, []fsm.RowRef) []fsm.RowRef { return nil }
 	repeats := repeat.New(w.Log, map[string]repeat.Source{"main": {Primary: primary{running: w}}}, removeAll, parts.Logger)
-	parts.Horizon = func(m fsm.Mapping, now uint64) Horizon { return Horizon(repeats.Report(m, now)) }
+	parts.Horizon = repeats.Report
 	w.task = New(parts)
 
 	var tasks sync.WaitGroup
@@ -55,7 +56,7 @@ func (w *running) Unmatched(fsm.Mapping) (why, next string) {
 	return w.unmatched, "quiesce cache adopt orders"
 }
 
-func (w *running) Seen(kind fsm.ServerKind, _ string) Server {
+func (w *running) Seen(kind fsm.ServerKind, _ string) observe.Server {
 	seen := w.source
 	if kind == fsm.ServerTarget {
 		seen = w.target
@@ -66,10 +67,10 @@ func (w *running) Seen(kind fsm.ServerKind, _ string) Server {
 	return seen
 }
 
-func (w *running) Room(string) Room {
+func (w *running) Room(string) observe.Room {
 	server := rediscache.Server{MaxMemory: w.maxMemory.Load(), UsedMemory: w.usedMemory.Load()}
 	bytes, limited := rediscache.Identity{Servers: []rediscache.Server{server}}.Room()
-	return Room{Bytes: bytes, Limited: limited, Evicts: w.evicts}
+	return observe.Room{Bytes: bytes, Limited: limited, Evicts: w.evicts}
 }
 
 // primary shows the transactions of a source without replicas.

@@ -8,7 +8,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
-	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/secret"
 	"github.com/quiescehq/quiesce/internal/util/tempo"
@@ -53,10 +54,10 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		found := f.deadRows()
 		found.onlyLater = true
 		return found
-	case lacksKeys(m) && !f.Room.isFull():
-		return repairing(api.CacheNeedsRepair, whyMemoryFreed)
-	case m.Miss != nil && !lacksKeys(m) && !hasOrphansLeft(m):
-		found := unknown(api.CacheChangesMissed, m.Miss.Cause, f.repairCommand())
+	case doubt.LacksKeys(m) && !f.Room.IsFull():
+		return repairing(api.CacheNeedsRepair, explain.Cause(fsm.CauseMemoryFreed.Cause()))
+	case m.Miss != nil && !doubt.LacksKeys(m) && !doubt.HasOrphansLeft(m):
+		found := unknown(api.CacheChangesMissed, explain.Cause(m.Miss.Cause), f.repairCommand())
 		found.onlyLater = true
 		return f.withReconciliation(found)
 	case f.Way.Name == api.WayDirect:
@@ -108,23 +109,23 @@ func (f *Facts) stopped() *finding {
 
 func (f *Facts) needsRepair(need fsm.Need, repair Repair) *finding {
 	if f.State.Crowded(f.Mapping.Name) {
-		full := behind(api.CacheOutboxFull, need.Cause+"; it will be reconciled when the outbox has room again", "quiesce outbox stats")
+		full := behind(api.CacheOutboxFull, explain.Cause(need.Cause)+"; it will be reconciled when the outbox has room again", "quiesce outbox stats")
 		if pause := f.paused(); pause != nil && pause.next != "" {
 			full.next = pause.next
 		}
 		return full
 	}
 	if repair.Postponed != "" {
-		return f.withReconciliation(unknown(api.CacheRepairPostponed, need.Cause+"; "+repair.Postponed, f.repairCommand()))
+		return f.withReconciliation(unknown(api.CacheRepairPostponed, explain.Cause(need.Cause)+"; "+repair.Postponed, f.repairCommand()))
 	}
 
-	found := repairing(api.CacheNeedsRepair, need.Cause)
+	found := repairing(api.CacheNeedsRepair, explain.Cause(need.Cause))
 	if repair.AwaitsReaders {
 		found.why += fmt.Sprintf("; the repair begins %v after the transactions that were open then have ended", f.Spec.RepeatAfter())
 	}
 
 	p := f.Unfinished
-	aboutToBeReplaced := p.State == fsm.ReconciliationAwaitingApproval && isAutomatic(p) && p.ID != need.Reconciliation
+	aboutToBeReplaced := p.State == fsm.ReconciliationAwaitingApproval && p.IsAutomatic() && p.ID != need.Reconciliation
 	if aboutToBeReplaced {
 		return found
 	}
@@ -179,8 +180,8 @@ func (f *Facts) deadLetters() string {
 // tableChanged returns why the mapping no longer fits its table.
 func (f *Facts) tableChanged() *finding {
 	m := f.Mapping
-	if m.Changed != text.Clip(f.Spec.TableGone(), fsm.ErrorBytesMax) {
-		return unknown(api.CacheTableChanged, m.Changed+f.fileRemark(), f.refitCommand())
+	if fsm.TableChangeOf(m.Changed.Detail()).Remedy != fsm.RemedyRestore {
+		return unknown(api.CacheTableChanged, explain.Cause(m.Changed)+f.fileRemark(), f.refitCommand())
 	}
 
 	// Only a person knows what has happened to the table, so no single command is right.
@@ -243,12 +244,7 @@ func (f *Facts) spotted() *finding {
 
 // spottedOnlyForeign reports whether all that the spot checks have found are keys without a row that may be another program's.
 func (f *Facts) spottedOnlyForeign() bool {
-	return f.Spots.Example != nil && mayBeForeign(f.Spots.Example.Class, f.Spec)
-}
-
-// mayBeForeign reports whether a key with a class of difference may be another program's.
-func mayBeForeign(class string, spec mapping.Spec) bool {
-	return class == spot.ClassOrphan && !spec.OwnsPrefix
+	return f.Spots.Example != nil && doubt.MayBeForeign(f.Spots.Example.Class, f.Spec)
 }
 
 // surplus returns that values with a dropped column are being removed. No barrier waits for that.
@@ -358,13 +354,13 @@ func (f *Facts) compared() *finding {
 	case last.OrphansUnseen:
 		const why = "changes were missed, and keys of deleted rows may be left; to find them, allow the Redis account the commands scan and dbsize"
 		return unknown(api.CacheOrphansUnseen, why, f.repairCommand())
-	case f.abandonedWrongKeys() && f.Abandoned.State == fsm.ReconciliationCancelled:
+	case f.AbandonedWrongKeys() && f.Abandoned.State == fsm.ReconciliationCancelled:
 		why := fmt.Sprintf("reconciliation %d had found wrong keys when it was cancelled", f.Abandoned.ID)
 		return different(api.CacheKeysDiffer, why, f.repairCommand())
-	case f.abandonedWrongKeys() && !isWhole(f.Abandoned):
+	case f.AbandonedWrongKeys() && !f.Abandoned.IsWhole():
 		why := fmt.Sprintf("reconciliation %d has found wrong keys in a part of the table, and has not repaired them", f.Abandoned.ID)
 		return different(api.CacheKeysDiffer, why, f.repairCommand())
-	case hasOrphansLeft(f.Mapping): // the reconciliation that found them was cancelled, or the mapping has changed since
+	case doubt.HasOrphansLeft(f.Mapping): // the reconciliation that found them was cancelled, or the mapping has changed since
 		return different(api.CacheKeysDiffer, "Redis has keys of deleted rows", f.repairCommand())
 	}
 
@@ -374,17 +370,13 @@ func (f *Facts) compared() *finding {
 // failedSince returns the last failure of a reconciliation of the whole table that has a higher id than the given one.
 func (f *Facts) failedSince(id uint64) (found *finding) {
 	f.State.Reconciliations(id+1, func(p fsm.Reconciliation) bool {
-		if p.Mapping == f.Mapping.Name && p.State == fsm.ReconciliationFailed && isWhole(p) && !p.Recheck {
+		if p.Mapping == f.Mapping.Name && p.State == fsm.ReconciliationFailed && p.IsWhole() && !p.Recheck {
 			why := fmt.Sprintf("reconciliation %d could not compare the table: %s", p.ID, secret.StoredError(p.Reason))
 			found = unknown(api.CacheComparisonFailed, why, f.repairCommand())
 		}
 		return true
 	})
 	return found
-}
-
-func isWhole(p fsm.Reconciliation) bool {
-	return p.From == "" && p.To == "" && p.SamplePPM == 0 && p.Shards == ""
 }
 
 // unsettled returns why a slow reader may store an old row that stays.

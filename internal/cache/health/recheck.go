@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
@@ -76,14 +77,14 @@ func latestRuns(s *fsm.State) (latest map[string]fsm.Reconciliation, isBusy bool
 func (f *Facts) awaitsComparison() bool {
 	m := f.Mapping
 	_, isNeeded := f.State.NeedOf(m.Name)
-	if isNeeded || f.Unfinished.ID != 0 || m.Changed != "" || m.IsBeingRemoved() || f.paused() != nil || lacksKeys(m) {
+	if isNeeded || f.Unfinished.ID != 0 || m.Changed != "" || m.IsBeingRemoved() || f.paused() != nil || doubt.LacksKeys(m) {
 		return false
 	}
 
 	// The miss of a sharded cache may concern a table that it has no room for, which no comparison would see.
 	if m.Miss != nil {
-		mayConcernUnseenTable := m.Sharded() && !hasOrphansLeft(m)
-		return !mayConcernUnseenTable && !f.hasInvisibleGap()
+		mayConcernUnseenTable := m.Sharded() && !doubt.HasOrphansLeft(m)
+		return !mayConcernUnseenTable && !f.HasInvisibleGap()
 	}
 	hasUncomparableRows := m.Compared != nil && m.Compared.NotComparable > 0 && f.Spec.Mode != mapping.Invalidate
 	return hasUncomparableRows || (f.compared() != nil && (f.Spec.HasValues() || f.doubtsOrphans()))
@@ -93,7 +94,7 @@ func (f *Facts) awaitsComparison() bool {
 func (f *Facts) doubtsOrphans() bool {
 	last, miss := f.Mapping.Compared, f.Mapping.Miss
 	mayHaveLeftOrphans := last != nil && (last.OrphansLeft > 0 || last.OrphansUnseen)
-	return mayHaveLeftOrphans || miss != nil || f.leavesOrphans(f.Abandoned)
+	return mayHaveLeftOrphans || miss != nil || f.LeavesOrphans(f.Abandoned)
 }
 
 func (f *Facts) isRecheckDue(waited time.Duration, latest fsm.Reconciliation) bool {

@@ -89,7 +89,7 @@ func (f *Facts) repairOfSpotted() fsm.Command {
 	}
 
 	p := f.Unfinished
-	beingRepaired := p.ID != 0 && !isScheduled(p) && p.Mode != fsm.ReconciliationDryRun && isWhole(p) && !f.asksAboutOrphans()
+	beingRepaired := p.ID != 0 && !p.IsScheduled() && p.Mode != fsm.ReconciliationDryRun && p.IsWhole() && !f.asksAboutOrphans()
 	removesOrphans := f.Found.Orphans && f.Spec.OwnsPrefix && (schedule.Orphans || f.Spec.Mode == mapping.Invalidate)
 	wrongRows := len(f.Found.Rows) > 0
 
@@ -98,9 +98,9 @@ func (f *Facts) repairOfSpotted() fsm.Command {
 		return nil
 	case removesOrphans, wrongRows && f.Found.Many:
 		if f.Spec.Mode == mapping.Invalidate {
-			return observe.ComparisonNeeded(f.Mapping.Name, codeSpotted)
+			return observe.ComparisonNeeded(f.Mapping.Name, fsm.CauseSpotted.Cause())
 		}
-		return observe.RepairNeeded(f.Mapping.Name, codeSpotted)
+		return observe.RepairNeeded(f.Mapping.Name, fsm.CauseSpotted.Cause())
 	case wrongRows:
 		return fsm.EventsOf(f.Found.Rows)
 	}
@@ -123,7 +123,7 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
 	case unfinished && p.ID == need.Reconciliation:
 		return Repair{}
-	case running && isAutomatic(p): // its end shows whether the next one must wait
+	case running && p.IsAutomatic(): // its end shows whether the next one must wait
 		return Repair{}
 	case f.Mapping.Changed != "": // a reconciliation would fail at once
 		return Repair{}
@@ -143,14 +143,14 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 		return Repair{Postponed: why}
 	}
 
-	if isScheduled(p) && p.State != fsm.ReconciliationPaused { // it is paced, and may take hours
+	if p.IsScheduled() && p.State != fsm.ReconciliationPaused { // it is paced, and may take hours
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
 	}
-	if f.asksAboutOrphans() && !isAutomatic(p) { // a question that nobody has answered must not keep the cache from healing
+	if f.asksAboutOrphans() && !p.IsAutomatic() { // a question that nobody has answered must not keep the cache from healing
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
 	}
 
-	replaceable := isAutomatic(p) && awaitsApproval
+	replaceable := p.IsAutomatic() && awaitsApproval
 	if unfinished && !replaceable {
 		return Repair{}
 	}
@@ -175,16 +175,13 @@ func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
 	return early, early
 }
 
-// isOnlyFill reports whether somebody has asked for a fill, and nothing else has happened. The state stores a cause as a sentence,
-// so such constants serve as its codes.
-func isOnlyFill(need fsm.Need) bool { return need.Fill != 0 && need.Cause == fsm.CauseFill }
+// isOnlyFill reports whether somebody has asked for a fill, and nothing else has happened.
+func isOnlyFill(need fsm.Need) bool { return need.Fill != 0 && need.Cause.Code() == fsm.CauseFill }
 
 // removesUnchecked reports whether the repair of an adopted cache also removes the keys that it cannot compare.
 func removesUnchecked(need fsm.Need) bool {
 	return !need.FillOptions.RowsOnly || need.FillOptions.Unchecked
 }
-
-func isScheduled(p fsm.Reconciliation) bool { return p.Slot != 0 }
 
 // whyPostponed returns why the earlier reconciliations of a cache make the next one wait, or "".
 func (f *Facts) whyPostponed(need fsm.Need) string {
@@ -208,7 +205,7 @@ func (f *Facts) whyPostponed(need fsm.Need) string {
 	}
 
 	why := "the cache has needed many repairs lately"
-	if need.Cause == codeSpotted {
+	if need.Cause.Code() == fsm.CauseSpotted {
 		why = "its keys become stale again after each repair, as if another program wrote them"
 	}
 	if last.Reason != "" {
@@ -237,7 +234,7 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 	options.Fill = f.fills(need)
 
 	if need.FillOptions.RowsOnly {
-		options.Orphans = need.Cause == codeSpotted && f.Spec.OwnsPrefix
+		options.Orphans = need.Cause.Code() == fsm.CauseSpotted && f.Spec.OwnsPrefix
 	}
 	if !removesUnchecked(need) {
 		options.Mode = fsm.ReconciliationRewrite // in mode invalidate, it leaves the keys alone that it cannot compare
@@ -261,7 +258,7 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 // fills reports whether absent keys are expected, so that they are written without a confirmation. Keys that exist are still compared.
 // After a flush, the search for keys without a row stays too, because somebody may load older data at any time before it.
 func (f *Facts) fills(need fsm.Need) bool {
-	hasLostKeys := f.Spec.Fills() && need.Cause == CodeFlushed
+	hasLostKeys := f.Spec.Fills() && need.Cause.Code() == fsm.CauseFlushed
 	return (need.Fill != 0 || need.OnlyNewShards || hasLostKeys) && f.Spec.Mode == mapping.WriteThrough
 }
 

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -23,7 +24,7 @@ func TestMayRepair_WaitsForTheLatestCauseButNotForEver(t *testing.T) {
 		"a dump, and a further cause":    {fsm.Need{Since: now - 80_000, Early: now - 50_000, Latest: now - 40_000}, now - 90_000, true, true},
 		"the dump has ended":             {fsm.Need{Since: now - 80_000, Early: now - 50_000}, now - 10_000, true, false},
 	} {
-		f := Facts{NowMs: now, Mapping: m, Spec: mapping.SpecOf(m.Spec), Horizon: Horizon{Earlier: c.horizon}}
+		f := Facts{NowMs: now, Mapping: m, Spec: mapping.SpecOf(m.Spec), Horizon: observe.Horizon{Earlier: c.horizon}}
 		if begin, early := f.readersAreGone(c.need); begin != c.begin || early != c.early {
 			t.Errorf("%s: begin is %t, and early %t", name, begin, early)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -170,8 +171,8 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 	})
 
 	s.Mappings("", func(m fsm.Mapping) bool {
-		hasOrphans := hasOrphansLeft(m) || (m.Compared != nil && m.Compared.OrphansLeft > 0)
-		if lacksKeys(m) || m.Residue != nil || hasOrphans || hasWrongTypeLetters(s, m.Name) {
+		hasOrphans := doubt.HasOrphansLeft(m) || (m.Compared != nil && m.Compared.OrphansLeft > 0)
+		if doubt.LacksKeys(m) || m.Residue != nil || hasOrphans || hasWrongTypeLetters(s, m.Name) {
 			names = append(names, m.Name)
 		}
 		return true
@@ -190,44 +191,16 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 type view struct {
 	*fsm.State
 	now  uint64
-	runs func() runs // it goes through the history only once
-}
-
-// runs has the reconciliations of [Facts], by mapping.
-type runs struct {
-	unfinished map[string]fsm.Reconciliation
-	findings   map[string]openFindings
+	runs func() doubt.Runs // it goes through the history only once
 }
 
 func newView(s *fsm.State, now uint64) view {
-	return view{State: s, now: max(now, s.Now()), runs: sync.OnceValue(func() runs { return runsOf(s) })}
-}
-
-func runsOf(s *fsm.State) runs {
-	all := runs{unfinished: map[string]fsm.Reconciliation{}, findings: map[string]openFindings{}}
-	s.Reconciliations(0, func(p fsm.Reconciliation) bool {
-		if p.Recheck { // it is no finding, and holds nothing up
-			return true
-		}
-
-		switch p.State {
-		case fsm.ReconciliationRunning, fsm.ReconciliationPaused, fsm.ReconciliationAwaitingApproval:
-			all.unfinished[p.Mapping] = p
-		default:
-			if open := all.findings[p.Mapping]; len(open) > 0 || p.Divergent() > 0 {
-				all.findings[p.Mapping] = open.after(p)
-			}
-		}
-		return true
-	})
-	return all
+	return view{State: s, now: max(now, s.Now()), runs: sync.OnceValue(func() doubt.Runs { return doubt.RunsOf(s) })}
 }
 
 // factsOf returns the facts of a cache that come from the state.
 func (v view) factsOf(m fsm.Mapping, spec mapping.Spec) *Facts {
-	f := &Facts{NowMs: v.now, State: v.State, Mapping: m, Spec: spec, Unfinished: v.runs().unfinished[m.Name]}
-	f.Abandoned = v.runs().findings[m.Name].worst(f)
-	return f
+	return &Facts{NowMs: v.now, Record: v.runs().Record(v.State, m, spec)}
 }
 
 func (r *Repairer) view(f func(view)) {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/shard"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
@@ -36,30 +38,10 @@ func (t *Task) shardsOf(s *fsm.State, m fsm.Mapping) shardFacts {
 	fits := func(x fsm.Shard) bool { return m.WhyMisfit(x) == "" }
 	found.unfit = slices.DeleteFunc(slices.Clone(all), fits)
 	found.migrated = len(found.unfit) > 0 && !fits(usualShard(all))
-	found.odd = slices.DeleteFunc(OddShards(mapping.SpecOf(m.Spec), all), func(x fsm.Shard) bool { return fits(x) && !x.New })
+	found.odd = slices.DeleteFunc(shard.Odd(mapping.SpecOf(m.Spec), all), func(x fsm.Shard) bool { return fits(x) && !x.New })
 
 	t.shards.Store(m.Name, found)
 	return found
-}
-
-// OddShards returns those that [mapping.OddShards] finds. A table that only {n} has let in is as it was declared.
-func OddShards(spec mapping.Spec, all []fsm.Shard) (odd []fsm.Shard) {
-	if !strings.Contains(spec.TableName().String(), "*") {
-		return nil
-	}
-
-	labels := make([]string, len(all))
-	for i, x := range all {
-		labels[i], _ = spec.ShardOf(x.Source, mapping.TableName{Database: x.Database, Table: x.Table})
-	}
-
-	isOdd := mapping.OddShards(labels)
-	for i, x := range all {
-		if isOdd[labels[i]] {
-			odd = append(odd, x)
-		}
-	}
-	return odd
 }
 
 // usualShard returns the first shard with the most frequent shape that the nodes can see.
@@ -90,7 +72,8 @@ func movedShards(all []fsm.Shard) (moved []fsm.Shard) {
 func (f *Facts) unfitShards() *finding {
 	m := f.Mapping
 	example := f.shards.unfit[0]
-	cause, _, _ := strings.Cut(m.WhyMisfit(example), "; ") // its advice is for a single table
+	change := fsm.TableChangeOf(m.WhyMisfit(example))
+	cause := change.What // its remedy is for a single table
 	why := fmt.Sprintf("changes wait in %d of %s, such as %s: ",
 		len(f.shards.unfit), text.Count(uint64(m.ShardCount), "shard"), example.Shown(m.Sources))
 
@@ -101,7 +84,7 @@ func (f *Facts) unfitShards() *finding {
 	case len(f.shards.odd) > len(strangers): // a new plan would accept these
 		return f.unexpectedShard()
 	case example.Shape == "":
-		return unknown(api.CacheTableChanged, why+m.WhyMisfit(example), "")
+		return unknown(api.CacheTableChanged, why+explain.TableChange(change), "")
 	case f.shards.migrated:
 		return unknown(api.CacheTableChanged, why+cause+"; fit the cache to the new columns, or change the tables back"+f.fileRemark(),
 			f.refitCommand())

@@ -8,7 +8,9 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/cache/watermark"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -26,10 +28,10 @@ type Parts struct {
 	Logger *slog.Logger
 	// Servers is implemented by failover.Task.
 	Servers interface {
-		Seen(kind fsm.ServerKind, name string) Server
+		Seen(kind fsm.ServerKind, name string) observe.Server
 		Nudge(kind fsm.ServerKind, name string)
 		Reconnect(ctx context.Context, m fsm.Mapping)
-		Room(target string) Room
+		Room(target string) observe.Room
 	}
 	// Relays is implemented by relay.Task and capture.Task together.
 	Relays interface {
@@ -42,7 +44,7 @@ type Parts struct {
 	}
 	// Tables is implemented by catalog.TableChecks.
 	Tables interface {
-		Way(m fsm.Mapping) Way
+		Way(m fsm.Mapping) observe.Way
 		Follows(m fsm.Mapping) bool
 		Check(ctx context.Context, mapping string)
 		Nudge()
@@ -52,8 +54,10 @@ type Parts struct {
 	Deliveries interface {
 		DeliveredSince(row fsm.RowRef, since time.Time) bool
 	}
+	// Unkeyed is filled by the readers of changes.
+	Unkeyed *observe.UnkeyedChanges
 	// Offers receives what the watermarks may say.
-	Offers Offers
+	Offers watermark.Offers
 	// Progress receives when a source has been read further, or a delivery has ended.
 	Progress <-chan struct{}
 	// Blocked returns why the events of a mapping are not delivered, as a code of package outbox, or "".
@@ -77,7 +81,7 @@ type Parts struct {
 	// HeldBack returns a clause on which setting holds a running reconciliation back, or "".
 	HeldBack func(reconciliation uint64) string
 	// Horizon returns that of a mapping's source at a cluster time.
-	Horizon func(m fsm.Mapping, now uint64) Horizon
+	Horizon func(m fsm.Mapping, now uint64) observe.Horizon
 	// Shared adds what is known about the others that use the servers: Claim, OtherServers, LacksAccount and Denied.
 	Shared func(f *Facts)
 	// PrefixNote returns why the keys with some prefixes of a target are removed slowly or not at all, or "".
@@ -93,12 +97,11 @@ type Parts struct {
 // Task follows the caches while this node leads. Its methods may be called from any goroutine.
 type Task struct {
 	Parts
-	Repairs     *Repairer
+	repairs     *Repairer
 	wakeRepairs chan struct{}
 	wakeBatcher chan struct{}
 	history     history
 	shards      sync.Map // mapping -> shardFacts
-	unkeyed     sync.Map // mapping -> unkeyedChange
 
 	mu      sync.Mutex           // taken within View, never around it
 	caches  map[string]*barriers // by mapping; nil while the task does not run
@@ -108,7 +111,7 @@ type Task struct {
 // New returns a task, and starts nothing.
 func New(parts Parts) *Task {
 	t := &Task{Parts: parts, wakeRepairs: make(chan struct{}, 1), wakeBatcher: make(chan struct{}, 1)}
-	t.Repairs = &Repairer{Log: parts.Log, Logger: parts.Logger, Policy: DefaultPolicy(), Observe: t.observe, CheckTable: parts.Tables.Check}
+	t.repairs = &Repairer{Log: parts.Log, Logger: parts.Logger, Policy: DefaultPolicy(), Observe: t.observe, CheckTable: parts.Tables.Check}
 	return t
 }
 
@@ -123,26 +126,26 @@ func (t *Task) Run(ctx context.Context) error {
 		t.caches = nil
 		barrierBatcher.dropCallers()
 	})
-	t.Repairs.Forget()
+	t.repairs.Forget()
 
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { barrierBatcher.serve(ctx) })
-	running.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.Repairs.Look) })
+	running.Go(func() { leader.Every(ctx, repairEvery, t.wakeRepairs, t.repairs.Look) })
 	running.Go(func() { leader.Every(ctx, repairEvery, nil, t.storeAges) })
 
 	defer t.history.forget()
-	defer t.Offers.replace(nil) // a later term proves nothing about these barriers
+	defer t.Offers.Replace(nil) // a later term proves nothing about these barriers
 	leader.Every(ctx, advanceEvery, nil, func(context.Context) {
 		t.locked(t.advanceAll)
-		t.locked(func(v view) { t.Offers.replace(t.freshness(v)) })
+		t.locked(func(v view) { t.Offers.Replace(t.freshness(v)) })
 		t.sampleIfDue()
 	})
 	return nil
 }
 
 func (t *Task) locked(f func(view)) {
-	t.Repairs.view(func(v view) {
+	t.repairs.view(func(v view) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		f(v)
@@ -154,7 +157,7 @@ func (t *Task) advanceAll(v view) {
 		if _, exists := v.Mapping(name); !exists {
 			delete(t.caches, name)
 			t.shards.Delete(name)
-			t.unkeyed.Delete(name)
+			t.Unkeyed.Forget(name)
 		}
 	}
 
@@ -186,7 +189,7 @@ func (t *Task) Status(name string) []api.Cache {
 		v.Mappings(name, func(m fsm.Mapping) bool {
 			if name == "" || name == m.Name {
 				progress := t.advanceNext(v, m, sharedStart).progress(v, m)
-				f := t.Repairs.facts(v, m)
+				f := t.repairs.facts(v, m)
 				f.progress = progress
 				t.observeIncidents(f)
 				all = append(all, t.withRows(Decide(f).Status, f))

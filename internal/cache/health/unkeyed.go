@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
@@ -17,31 +15,16 @@ import (
 
 const shownValueBytesMax = 80
 
-// unkeyedChange is the last change of a cache whose row could not have a key. Its zero value means that there was none.
-type unkeyedChange struct {
-	mapping.UnkeyedRow
-	at    time.Time
-	token uint64 // revisions and reconciliations with a higher number are newer
-}
-
-// NoteUnkeyed is told of a changed row that cannot have a key. It must not be called within Log.View.
-func (t *Task) NoteUnkeyed(name string, row mapping.UnkeyedRow) {
-	t.Log.View(func(s *fsm.State) {
-		t.unkeyed.Store(name, unkeyedChange{UnkeyedRow: row, at: time.Now(), token: s.Token()})
-	})
-}
-
 // observeUnkeyed adds the last such change to the facts, unless the mapping has changed or all rows have been looked at since.
 func (t *Task) observeUnkeyed(f *Facts) {
 	m := f.Mapping
-	stored, _ := t.unkeyed.Load(m.Name)
-	change, _ := stored.(unkeyedChange)
+	change := t.Unkeyed.Last(m.Name)
 
-	isCompared := m.Compared != nil && m.Compared.Reconciliation > change.token
-	isSeen := isCompared || f.Spots.SeenSince.After(change.at)
+	isCompared := m.Compared != nil && m.Compared.Reconciliation > change.Token
+	isSeen := isCompared || f.Spots.SeenSince.After(change.At)
 
 	// An application may have stored a key for the row, which no comparison finds.
-	if m.Revision <= change.token && (!isSeen || f.Spec.Mode == mapping.Invalidate) {
+	if m.Revision <= change.Token && (!isSeen || f.Spec.Mode == mapping.Invalidate) {
 		f.unkeyed = change.UnkeyedRow
 	}
 }

@@ -1,41 +1,44 @@
-// Package observe builds the commands with which the leader records what it has found out about a cache. Each function is one use of
-// [fsm.ObserveTable], and sets the fields that belong together. Causes must fit [fsm.ErrorBytesMax].
+// Package observe has what the leader's watchers find out about a cache: their reports, and the commands that record a finding. Each
+// function that returns a command is one use of [fsm.ObserveTable], and sets the fields that belong together.
 package observe
 
-import "github.com/quiescehq/quiesce/fsm"
+import (
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
 
 // RepairNeeded records that any key of a cache may be stale.
-func RepairNeeded(cache, cause string) fsm.ObserveTable {
+func RepairNeeded(cache string, cause fsm.Cause) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Need: cause}
 }
 
 // ComparisonNeeded is [RepairNeeded] for stale keys that a comparison finds, so that no key is deleted unchecked.
-func ComparisonNeeded(cache, cause string) fsm.ObserveTable {
+func ComparisonNeeded(cache string, cause fsm.Cause) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Need: cause, OnlyWrong: true}
 }
 
 // RefillNeeded records that the keys of some rows were invalidated instead of written. That loses no row, so it causes no question.
-func RefillNeeded(cache, cause string) fsm.ObserveTable {
+func RefillNeeded(cache string, cause fsm.Cause) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Need: cause, Overflow: true, KeepsRows: true, Fill: true}
 }
 
 // RepeatsLeftOut records that some changes get no second delivery, so that a repair must look for the values of slow readers.
 func RepeatsLeftOut(cache string) fsm.ObserveTable {
-	return fsm.ObserveTable{Mapping: cache, Need: fsm.CauseRepeatsFull, Overflow: true}
+	return fsm.ObserveTable{Mapping: cache, Need: fsm.CauseRepeatsFull.Cause(), Overflow: true}
 }
 
 // Gap records that a change was not delivered.
-func Gap(cache, cause string) fsm.ObserveTable {
+func Gap(cache string, cause fsm.Cause) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Miss: cause}
 }
 
 // GapWithDeletions is [Gap] for changes that may have deleted rows.
-func GapWithDeletions(cache, cause string) fsm.ObserveTable {
+func GapWithDeletions(cache string, cause fsm.Cause) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Miss: cause, Overflow: true}
 }
 
 // Overflow records that changes were left out of a full outbox, and that a repair must take their place.
-func Overflow(cache, cause string) fsm.ObserveTable {
+func Overflow(cache string, cause fsm.Cause) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Need: cause, Miss: cause, Overflow: true}
 }
 
@@ -51,7 +54,7 @@ func HadOutbox(cache string) fsm.ObserveTable {
 
 // OutboxReturned is [RepairNeeded] for an outbox table that was created anew. It forgets the former table, so that the new one causes
 // no second repair.
-func OutboxReturned(cache, cause string) fsm.ObserveTable {
+func OutboxReturned(cache string, cause fsm.Cause) fsm.ObserveTable {
 	return fsm.ObserveTable{Mapping: cache, Need: cause, OutboxID: new(string)}
 }
 
@@ -79,4 +82,12 @@ func ResidueGone(record fsm.Mapping) fsm.ObserveTable {
 func Shards(record fsm.Mapping, columns []byte, misfits []fsm.Misfit) fsm.ObserveTable {
 	all := append([]fsm.Misfit{}, misfits...) // nil would be decoded as "unchanged"
 	return fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Columns: columns, Misfits: &all}
+}
+
+// TableChange returns why a cache no longer fits its table. The result of the comparison must have Changed.
+func TableChange(followed mapping.Followed) fsm.TableChange {
+	if followed.CanConfirm {
+		return fsm.TableChange{What: followed.Changed, Remedy: fsm.RemedyConfirm}
+	}
+	return fsm.TableChange{What: followed.Changed, Remedy: fsm.RemedyRevise}
 }

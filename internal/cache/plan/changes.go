@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -74,7 +74,7 @@ func FormerKeys(name string, old, now mapping.Spec) string {
 	if !old.OwnsPrefix || old.TableName() != now.TableName() || old.Source != now.Source {
 		return "the former keys " + strings.Join(slices.Concat(old.Templates(), old.Prefixes), ", ") + " stay in " + old.Target + ", and are no longer updated"
 	}
-	return "the former keys are no longer updated; " + health.CleanupCommand(name, old) + " counts them, and removes them with --yes"
+	return "the former keys are no longer updated; " + explain.CleanupCommand(name, old) + " counts them, and removes them with --yes"
 }
 
 // withoutKeysOf returns a specification without the templates and prefixes that another specification has too.

@@ -10,7 +10,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
@@ -199,11 +199,11 @@ func (d *checking) noteChanges() {
 	switch {
 	case !d.keepsRespelledTemplate():
 	case d.plan.ConfirmsKeyForm:
-		d.note("warning", "%s; you confirm that your application uses the new form", d.record.Inactive)
+		d.note("warning", "%s; you confirm that your application uses the new form", explain.Inactive(d.record))
 	default:
 		d.plan.AsksKeyForm = true
 		d.note("warning", "%s; its barriers stay false until a person confirms that the application uses the new form: "+
-			"quiesce cache add %s --confirm-key-form", d.record.Inactive, d.name)
+			"quiesce cache add %s --confirm-key-form", explain.Inactive(d.record), d.name)
 	}
 	if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
 		d.note("changes", "%s", former)
@@ -213,8 +213,8 @@ func (d *checking) noteChanges() {
 
 // keepsRespelledTemplate reports whether the request keeps a template whose keys a migration has given another form.
 func (d *checking) keepsRespelledTemplate() bool {
-	change, knowsTemplate := health.Respelling(d.record)
-	return health.IsRespelled(d.record) && (!knowsTemplate || slices.Contains(d.spec.Templates(), change.Template))
+	change, knowsTemplate := mapping.SpecOf(d.record.Spec).StoredRespelling(d.record.Columns)
+	return d.record.IsRespelled() && (!knowsTemplate || slices.Contains(d.spec.Templates(), change.Template))
 }
 
 // noteKeys lists the forms of the keys.

@@ -7,7 +7,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/doubt"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -88,7 +88,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		if repairsSurplus(s, plan.Name) && spec.Mode == mapping.Invalidate && c.Options.RowsOnly && !plan.InvalidatesExisting {
 			c.Fill = false
 		}
-		if revised && checked.Succession != nil && checked.Succession.Backlog.Need == catalog.CauseWrongTriggers {
+		if revised && checked.Succession != nil && checked.Succession.Backlog.Need.Code() == fsm.CauseWrongTriggers {
 			c.Fill = true // only a fill waits until the new triggers are there
 		}
 		if c.Fill && checked.Succession != nil {
@@ -110,7 +110,7 @@ func leaveToFill(next *fsm.Succession, now mapping.Spec) {
 	b := &next.Backlog
 	switch {
 	case next.Orphans && !now.OwnsPrefix && now.Mode != mapping.Invalidate: // the fill ends this miss if it finds no orphan
-		b.Miss = health.InheritedOrphans()
+		b.Miss = doubt.InheritedOrphans()
 	case b.Miss != nil && !b.Miss.Orphans:
 		b.Miss = nil
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -24,7 +24,7 @@ type Planner struct {
 	TakingOver Checker // for which the claim of another cluster is no obstacle
 	Claims     interface{ TakeOver(name string) }
 	Tables     interface {
-		Way(fsm.Mapping) health.Way
+		Way(fsm.Mapping) observe.Way
 		Check(ctx context.Context, name string)
 	}
 	Saw     func(mapping.Spec, []adopt.Template) // is told which keys a plan has found; may be nil

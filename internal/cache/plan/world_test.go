@@ -12,7 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/adopt"
 	"github.com/quiescehq/quiesce/internal/cache/appfile"
 	"github.com/quiescehq/quiesce/internal/cache/catalog"
-	"github.com/quiescehq/quiesce/internal/cache/health"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -100,7 +100,7 @@ func (w *world) Check(_ context.Context, _ string, raw []byte) (catalog.Checked,
 // tableChecks is the leader, which notes when a mapping no longer fits its table.
 type tableChecks struct{ w *world }
 
-func (tableChecks) Way(fsm.Mapping) health.Way { return health.Way{Name: api.WayBinlog} }
+func (tableChecks) Way(fsm.Mapping) observe.Way { return observe.Way{Name: api.WayBinlog} }
 
 func (c tableChecks) Check(ctx context.Context, name string) {
 	record, exists := c.w.state.Mapping(name)

@@ -30,7 +30,7 @@ type source struct {
 	history []passage
 	heldBy  string
 	blind   string // the server whose transactions cannot be seen
-	grant   string // see Report
+	grant   string // see observe.Horizon
 }
 
 func newSource(name string, of Source, now func() uint64) *source {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/pause"
@@ -218,17 +219,8 @@ func (t *Task) horizon(m fsm.Mapping, now uint64, ago time.Duration) uint64 {
 	return earliest
 }
 
-// Report describes the horizon of a mapping's source.
-type Report struct {
-	Now     uint64 // cluster time; 0 if none is known
-	Earlier uint64 // what Now was at the mapping's repeat_after_ms ago
-	HeldBy  string // the transaction or server that holds it back, if any does
-	Blind   string // a server whose transactions the account may not see, or ""
-	Grant   string // the statement that lets it see them
-}
-
 // Report returns what is known about the sources of a mapping, of which the one counts that is furthest behind.
-func (t *Task) Report(m fsm.Mapping, now uint64) Report {
+func (t *Task) Report(m fsm.Mapping, now uint64) observe.Horizon {
 	all := t.reportOf(m.Source, m, now)
 	for _, source := range m.AllSources()[1:] {
 		next := t.reportOf(source, m, now)
@@ -243,15 +235,15 @@ func (t *Task) Report(m fsm.Mapping, now uint64) Report {
 	return all
 }
 
-func (t *Task) reportOf(source string, m fsm.Mapping, now uint64) Report {
+func (t *Task) reportOf(source string, m fsm.Mapping, now uint64) observe.Horizon {
 	s := (*t.sources.Load())[source]
 	if s == nil {
-		return Report{HeldBy: "source " + source + ", which the leader's configuration lacks"}
+		return observe.Horizon{HeldBy: "source " + source + ", which the leader's configuration lacks"}
 	}
 	earlier := s.horizon(now, t.delayOf(m))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := Report{Earlier: earlier, HeldBy: s.heldBy, Blind: s.blind, Grant: s.grant}
+	r := observe.Horizon{Earlier: earlier, HeldBy: s.heldBy, Blind: s.blind, Grant: s.grant}
 	if n := len(s.history); n > 0 {
 		r.Now = s.history[n-1].horizon
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
@@ -61,7 +62,9 @@ func (s Servers) Judge(ctx context.Context, spec mapping.Spec, was []mapping.Col
 		case !known:
 			why = fsm.Mapping{Misfits: before}.WhyMisfit(alike[0])
 		default:
-			why = strings.TrimPrefix(spec.Follow(was, columns).Changed, "the table changed: ")
+			if followed := spec.Follow(was, columns); followed.Changed != "" {
+				why = observe.TableChange(followed).Stored()
+			}
 			if len(groups) == 1 {
 				fit.Uniform = columns
 			}

@@ -1,0 +1,79 @@
+package doubt
+
+import (
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
+	"github.com/quiescehq/quiesce/internal/cache/orphan"
+	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// This file has what the state says about the keys without a row. Package orphan has the rule for deleting them.
+
+// OccasionOf returns why a reconciliation examines such keys.
+func OccasionOf(s *fsm.State, p fsm.Reconciliation) orphan.Occasion {
+	isManual := !p.IsAutomatic() && !p.IsScheduled()
+	if isManual && p.Mode != fsm.ReconciliationDryRun {
+		return orphan.MissedChanges
+	}
+	return NextOccasion(s, p.Mapping)
+}
+
+// NextOccasion returns the occasion of the next reconciliation that the leader begins for a cache.
+func NextOccasion(s *fsm.State, name string) orphan.Occasion {
+	m, _ := s.Mapping(name)
+	need, needed := s.NeedOf(name)
+
+	mayHaveLostRows := needed && (!need.LostNoRow() || need.Cause.Code() == fsm.CauseReactivated || need.Cause.Code() == fsm.CauseOrphansLeft)
+	if m.Miss != nil || mayHaveLostRows {
+		return orphan.MissedChanges
+	}
+	return orphan.Routine
+}
+
+// LeavesOrphans reports whether a reconciliation has left keys without a row that are certainly wrong.
+func (r *Record) LeavesOrphans(p fsm.Reconciliation) bool {
+	return p.Keys.Orphan > p.Keys.Removed && orphansAreWrong(r.Spec)
+}
+
+// orphansAreWrong reports whether each key without a row is wrong. Otherwise it may be another program's, or an application may have
+// cached that there is no such row.
+func orphansAreWrong(spec mapping.Spec) bool { return spec.OwnsPrefix && spec.HasValues() }
+
+// MayBeForeign reports whether a key with a class of difference may be another program's.
+func MayBeForeign(class string, spec mapping.Spec) bool {
+	return class == spot.ClassOrphan && !spec.OwnsPrefix
+}
+
+// OrphansLeft returns the command that logs that a cache has keys of deleted rows which it may not remove. The miss ends with a
+// later reconciliation that finds none.
+func OrphansLeft(name string) fsm.Command {
+	return observe.GapWithDeletions(name, fsm.CauseOrphansLeft.Cause())
+}
+
+// InheritedOrphans returns the same miss for a cache that takes over keys which Quiesce has written and then not updated.
+func InheritedOrphans() *fsm.Miss {
+	return &fsm.Miss{Cause: fsm.CauseOrphansLeft.Cause(), Orphans: true}
+}
+
+// HasOrphansLeft reports whether the last gap of a cache is that of [OrphansLeft].
+func HasOrphansLeft(m fsm.Mapping) bool {
+	return m.Miss != nil && m.Miss.Cause.Code() == fsm.CauseOrphansLeft
+}
+
+// FollowsMissedChanges reports whether a reconciliation runs because its cache may have missed changes, and so also deletions.
+func FollowsMissedChanges(p fsm.Reconciliation, m fsm.Mapping) bool {
+	onlyAddsKeys := p.Cause.Code() == fsm.CauseFill || p.Cause.Code() == fsm.CauseMemoryFreed
+	hasMiss := m.Miss != nil && (m.Miss.Orphans || !LacksKeys(m))
+	return (p.IsAutomatic() && !onlyAddsKeys) || hasMiss
+}
+
+// orphansWithoutApprovalMax limits the keys that the repair of a write-through cache deletes without a person.
+const orphansWithoutApprovalMax = 1_000
+
+// MissedFewDeletions reports whether ordinary deletions explain the keys without a row that an automatic repair has found. If a cache
+// has lost most of its rows, its table may have been truncated by mistake, or its source may be the wrong database.
+func MissedFewDeletions(p fsm.Reconciliation, m fsm.Mapping) bool {
+	missedChanges := p.IsAutomatic() && p.Cause.Code() != fsm.CauseSpotted && p.Shards == "" && FollowsMissedChanges(p, m)
+	return missedChanges && p.Keys.Orphan <= min(orphansWithoutApprovalMax, p.Keys.Matched/2)
+}
