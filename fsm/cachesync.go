@@ -184,20 +184,20 @@ func (PutMapping) kind() Kind { return kindPutMapping }
 
 func (c PutMapping) apply(s *cachesync) Result {
 	if c.Name == "" || len(c.Name) > NameBytesMax || len(c.Spec) > SpecBytesMax || len(c.Columns) > SpecBytesMax {
-		return refuse(CodeInvalid, "mapping name or specification out of bounds")
+		return refuse(CodeInvalid, "cache name or specification out of bounds")
 	}
 	if len(c.Sources) > ShardSourcesMax || slices.ContainsFunc(c.Sources, func(name string) bool { return len(name) > NameBytesMax }) {
 		return refuse(CodeInvalid, "sources out of bounds")
 	}
 	old, known := s.mappings.get(c.Name)
 	if !met(c.IfRevision, old.Revision) {
-		return refuse(CodeVersionMismatch, "the mapping has another revision")
+		return refuse(CodeVersionMismatch, "the cache has another revision")
 	}
 	if old.IsBeingRemoved() {
 		return refuse(CodeMappingInUse, "the cache is being removed")
 	}
 	if !known && s.mappings.len() >= MappingsMax {
-		return refuse(CodeMappingsFull, "the cluster has its maximum of mappings: delete one first")
+		return refuse(CodeMappingsFull, "the cluster has its maximum of caches: delete one first")
 	}
 	if !known && s.hasShare(quotaMappings, MappingsMax) {
 		return refuseShare(quotaMappings)
@@ -206,7 +206,7 @@ func (c PutMapping) apply(s *cachesync) Result {
 		return Result{Mapping: &MappingResult{Name: old.Name, Revision: old.Revision}}
 	}
 	if b := c.backlog(); len(b.KeyParts) > 0 && b.Of != old.Revision {
-		return refuse(CodeVersionMismatch, "the mapping was changed by another request meanwhile")
+		return refuse(CodeVersionMismatch, "the cache was changed by another request meanwhile")
 	}
 	m := Mapping{Name: c.Name, Revision: s.nextToken(), Source: c.Source, Target: c.Target, Table: c.Table, Spec: c.Spec,
 		Columns: c.Columns, Index: s.nextRevision(), File: old.File, Sources: c.Sources, Excluded: old.Excluded}
@@ -296,9 +296,9 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	case c.Misfits != nil && !misfitsInBounds(*c.Misfits):
 		return refuse(CodeInvalid, "misfits out of bounds")
 	case !known:
-		return refuse(CodeMappingNotFound, "no such mapping")
+		return refuse(CodeMappingNotFound, "no such cache")
 	case c.Index != 0 && c.Index != m.Index:
-		return refuse(CodeVersionMismatch, "the mapping has changed since its table was looked at")
+		return refuse(CodeVersionMismatch, "the cache has changed since its table was looked at")
 	}
 	if columns := c.Columns; c.Index != 0 {
 		if len(columns) == 0 {
@@ -377,15 +377,15 @@ func (c DeleteMapping) apply(s *State) Result {
 	running, unfinished := s.Unfinished(c.Name)
 	switch {
 	case !known:
-		return refuse(CodeMappingNotFound, "no such mapping")
+		return refuse(CodeMappingNotFound, "no such cache")
 	case !met(c.IfRevision, m.Revision):
-		return refuse(CodeVersionMismatch, "the mapping has another revision")
+		return refuse(CodeVersionMismatch, "the cache has another revision")
 	case s.pending[c.Name] > 0 && !c.Force:
-		return refuse(CodeMappingInUse, "the mapping has pending events")
+		return refuse(CodeMappingInUse, "the cache has pending events")
 	case s.reservedOf[c.Name] > 0:
-		return refuse(CodeMappingInUse, "the mapping has prepared events")
+		return refuse(CodeMappingInUse, "the cache has prepared events")
 	case unfinished && !c.Force && !running.Recheck:
-		return refuse(CodeMappingInUse, "the mapping has an unfinished reconciliation: cancel it first")
+		return refuse(CodeMappingInUse, "the cache has an unfinished reconciliation: cancel it first")
 	case unfinished:
 		s.endReconciliation(running.ID, ReconciliationCancelled, "its mapping was deleted")
 	}

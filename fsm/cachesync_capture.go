@@ -53,11 +53,11 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 	}
 	for _, t := range c.Tables {
 		if m, _ := s.mappings.get(t.Mapping); m.Revision != t.Revision || t.Revision == 0 {
-			return refuse(CodeVersionMismatch, "the mapping has changed since the binary log was read: "+t.Mapping)
+			return refuse(CodeVersionMismatch, "the cache has changed since the binary log was read: "+t.Mapping)
 		}
 	}
 	if slices.ContainsFunc(c.Removed, func(p RowPack) bool { return !p.inBounds() || !s.mappings.has(p.Mapping) }) {
-		return refuse(CodeInvalid, "removed rows out of bounds, or without a mapping")
+		return refuse(CodeInvalid, "removed rows out of bounds, or without a cache")
 	}
 	if len(c.Parents) > 0 {
 		if r := s.checkRows(c.Parents, nil, PKBytesMax); r.Refused() {

@@ -46,7 +46,7 @@ func (c AdvanceFanOuts) apply(s *cachesync) Result {
 	isLong := func(p FanOutPage) bool { return len(p.To) > FanOutCursorBytesMax }
 	switch {
 	case !known || m.Revision != c.Revision:
-		return refuse(CodeVersionMismatch, "the mapping has changed since the children were looked up")
+		return refuse(CodeVersionMismatch, "the cache has changed since the children were looked up")
 	case len(c.Pages) > EventsBatchMax || slices.ContainsFunc(c.Pages, isLong) || len(c.Need) > ErrorBytesMax:
 		return refuse(CodeInvalid, "pages out of bounds")
 	}

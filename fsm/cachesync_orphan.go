@@ -15,7 +15,7 @@ func (s *cachesync) keepOrphans(p Reconciliation, answer ApproveReconciliation) 
 		return refuse(CodeNoApprovalNeeded, "the reconciliation asks for more repairs, and not about keys without a row")
 	}
 	if m, _ := s.mappings.get(p.Mapping); m.Revision != p.Revision {
-		return refuse(CodeNoApprovalNeeded, "the mapping has changed since the reconciliation asked")
+		return refuse(CodeNoApprovalNeeded, "the cache has changed since the reconciliation asked")
 	}
 
 	waiting := p.Keys.Orphan - min(p.Keys.Orphan, p.Keys.Removed)

@@ -149,7 +149,7 @@ func (s *cachesync) checkRows(refs []RowRef, spans []byte, keyBytesMax int) Resu
 			continue
 		}
 		if known = ref.Mapping; !s.mappings.has(known) {
-			return refuse(CodeMappingNotFound, "no such mapping: "+known)
+			return refuse(CodeMappingNotFound, "no such cache: "+known)
 		}
 	}
 	return Result{}

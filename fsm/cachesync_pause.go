@@ -48,7 +48,7 @@ func (c PauseOutbox) apply(s *cachesync) Result {
 		return refuse(CodeInvalid, "pause all, a mapping, a target or a source")
 	}
 	if c.Scope == PauseMapping && !s.mappings.has(c.Name) {
-		return refuse(CodeMappingNotFound, "no such mapping: "+c.Name)
+		return refuse(CodeMappingNotFound, "no such cache: "+c.Name)
 	}
 	key := pauseKey(c.Scope, c.Name)
 	old, paused := s.pauses.get(key)

@@ -41,11 +41,11 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 	}
 	m, ok := s.mappings.get(c.Mapping)
 	if !ok {
-		return refuse(CodeMappingNotFound, "no such mapping: "+c.Mapping)
+		return refuse(CodeMappingNotFound, "no such cache: "+c.Mapping)
 	}
 	need, needed := s.needs.get(c.Mapping)
 	if c.Need && !needed {
-		return refuse(CodeReconciliationNotFound, "the mapping does not need reconciliation")
+		return refuse(CodeReconciliationNotFound, "the cache does not need reconciliation")
 	}
 	last, unfinished := s.Unfinished(c.Mapping)
 	unfinished = unfinished && !last.Recheck
@@ -56,7 +56,7 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 		if c.Slot != 0 {
 			return s.skipSlot(c.Mapping, c.Slot)
 		}
-		return refuse(CodeReconciliationRunning, "the mapping has an unfinished reconciliation, or the cluster runs its maximum of them")
+		return refuse(CodeReconciliationRunning, "the cache has an unfinished reconciliation, or the cluster runs its maximum of them")
 	}
 	if s.runsShare(s.creator()) {
 		return refuseShare(quotaRunning)

@@ -49,9 +49,9 @@ func (c BeginRemoval) apply(s *State) Result {
 	case c.Keys.Mapping != c.Name || c.Keys.DryRun || len(c.Former) > FormerCleanupsMax:
 		return refuse(CodeInvalid, "cleanups out of bounds")
 	case !known:
-		return refuse(CodeMappingNotFound, "no such mapping")
+		return refuse(CodeMappingNotFound, "no such cache")
 	case !met(c.IfRevision, m.Revision):
-		return refuse(CodeVersionMismatch, "the mapping has another revision")
+		return refuse(CodeVersionMismatch, "the cache has another revision")
 	case m.IsBeingRemoved():
 		keys, _ := s.Cleanup(m.Removal.Cleanup)
 		return Result{Cleanup: &CleanupResult{ID: m.Removal.Cleanup, State: keys.State}}

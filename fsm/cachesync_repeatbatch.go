@@ -60,7 +60,7 @@ func (c EndRepeatBatches) apply(s *cachesync) Result {
 	m, known := s.mappings.get(c.Mapping)
 	switch {
 	case !known || m.Revision != c.Revision:
-		return refuse(CodeVersionMismatch, "the mapping has changed since its rows were unpacked")
+		return refuse(CodeVersionMismatch, "the cache has changed since its rows were unpacked")
 	case len(c.Rest) > EventsBatchMax || slices.ContainsFunc(c.Rest, func(key string) bool { return len(key) > PKBytesMax }):
 		return refuse(CodeInvalid, "rows out of bounds")
 	}

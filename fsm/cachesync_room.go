@@ -51,7 +51,7 @@ func (s *cachesync) RoomForEvents(op Op) Result {
 			continue // it is merged into the pending event
 		}
 		if shared && s.Crowded(ref.Mapping) {
-			return refuse(CodeOutboxFull, fmt.Sprintf("mapping %s has %d events that wait for delivery, which is its share of the outbox",
+			return refuse(CodeOutboxFull, fmt.Sprintf("cache %s has %d events that wait for delivery, which is its share of the outbox",
 				ref.Mapping, s.pending[ref.Mapping]))
 		}
 		if slots += slotsOf(ref); slots > s.capacity.pending {

@@ -48,7 +48,7 @@ func (c PutSchedule) apply(s *cachesync) Result {
 		return refuse(CodeInvalid, "schedule out of bounds")
 	}
 	if !s.mappings.has(c.Mapping) {
-		return refuse(CodeMappingNotFound, "no such mapping: "+c.Mapping)
+		return refuse(CodeMappingNotFound, "no such cache: "+c.Mapping)
 	}
 	old, known := s.schedules.get(c.Mapping)
 	if !met(c.IfVersion, old.Version) {

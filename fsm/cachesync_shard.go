@@ -117,11 +117,11 @@ func (c ObserveShards) apply(s *cachesync) Result {
 	outOfBounds := func(change ShardChange) bool { return !change.inBounds() || !m.Uses(change.Shard.Source) }
 	switch {
 	case !known || m.Revision != c.Revision:
-		return refuse(CodeVersionMismatch, "the mapping has changed since its shards were listed")
+		return refuse(CodeVersionMismatch, "the cache has changed since its shards were listed")
 	case !m.Sharded() || len(c.Changes)+len(c.Spelled) > ShardChangesMax || slices.ContainsFunc(c.Changes, outOfBounds):
 		return refuse(CodeInvalid, "shards out of bounds")
 	case c.added(s) > s.ShardRoom(m.Name):
-		return refuse(CodeMappingsFull, "the mapping or the cluster has its maximum of shards")
+		return refuse(CodeMappingsFull, "the cache or the cluster has its maximum of shards")
 	}
 	for _, change := range c.Changes {
 		s.changeShard(&m, change)

@@ -84,7 +84,7 @@ func (c caller) lacksLevel(l access.Level) *refusal {
 		return c.lacks(l, access.All)
 	}
 	return problem(api.CodeForbidden, fmt.Sprintf("token %q has %s; this needs the level %s for the lock, service or cache that it concerns: "+
-		"see quiesce token allow --help", c.name, cmp.Or(c.rights.String(), "no rights"), l))
+		"see `quiesce token allow --help`", c.name, cmp.Or(c.rights.String(), "no rights"), l))
 }
 
 // wholeOnly has the reads that show everything or nothing.
@@ -156,7 +156,7 @@ func (s *Server) anonymous() (caller, *refusal) {
 	})
 	if have.ID == 0 {
 		return caller{}, problem(api.CodeTokenNeeded, "send the header Authorization: Bearer TOKEN, or set QUIESCE_TOKEN for the command line "+
-			"and the SDK; with the cluster key, quiesce --key FILE token new NAME makes a token")
+			"and the SDK; with the cluster key, `quiesce --key FILE token new NAME` makes a token")
 	}
 	return callerOf(have), nil
 }

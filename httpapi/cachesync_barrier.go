@@ -13,7 +13,7 @@ import (
 )
 
 const whyNothingCovered = "the barrier covered nothing, because the access token may use no cache; " +
-	"run quiesce token allow TOKEN use:CACHE for each cache whose tables this service changes"
+	"run `quiesce token allow TOKEN use:CACHE` for each cache whose tables this service changes"
 
 func (s *Server) barrier(ctx context.Context, b *api.Barrier) (*answer[api.BarrierResult], error) {
 	term := s.appliedTerm()

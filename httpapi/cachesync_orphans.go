@@ -40,7 +40,7 @@ func (s *Server) listOrphans(ctx context.Context, query *orphanQuery) (*answer[a
 	defer cancel()
 	keys, next, err := s.cfg.Reconciliations.Orphans(bounded, record, at)
 	if err != nil {
-		return nil, problem(api.CodeTargetUnreachable, fmt.Sprintf("the keys could not be listed: %v; see quiesce cache status %s", err, record.Mapping))
+		return nil, problem(api.CodeTargetUnreachable, fmt.Sprintf("the keys could not be listed: %v; see `quiesce cache status %s`", err, record.Mapping))
 	}
 
 	var isSecret bool

@@ -159,7 +159,7 @@ func (s *Server) approvalOf(id uint64, answer api.ApproveReconciliation) (fsm.Co
 		return nil, invalid("body.limit", "cannot be combined with keep, which deletes nothing")
 	case answer.Keep && aboutOrphans && !isAdopted:
 		return nil, invalid("body.keep", "is only for an adopted cache, because the spot checks of this one would ask again at once; "+
-			"name the keys with quiesce cache add "+asking.Mapping+" --keep PATTERN")
+			"name the keys with `quiesce cache add "+asking.Mapping+" --keep PATTERN`")
 	case aboutOrphans:
 		// The largest limit stands for the approval that the leader gives itself.
 		waiting := asking.Keys.Orphan - asking.Keys.Removed

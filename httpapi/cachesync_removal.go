@@ -93,10 +93,10 @@ func (s *Server) removalCommand(ctx context.Context, m fsm.Mapping, ifMatch uint
 	spec := mapping.SpecOf(m.Spec)
 	switch {
 	case !slices.Contains([]uint64{fsm.IfAny, fsm.IfPresent, m.Revision}, ifMatch):
-		return nil, problem(api.CodeVersionMismatch, "the mapping has another revision")
+		return nil, problem(api.CodeVersionMismatch, "the cache has another revision")
 	case !query.KeepTriggers && s.hasTriggers(m.Name, spec):
 		return nil, invalid("query.keep_triggers", "is required, because nodes cannot drop the triggers of this cache; "+
-			"first run quiesce source triggers "+m.Name+" --drop")
+			"first run `quiesce source triggers "+m.Name+" --drop`")
 	case !query.Keys:
 		return fsm.DeleteMapping{Name: m.Name, IfRevision: m.Revision, Force: true, LeavesKeys: s.leavesKeys(m.Name)}, nil
 	case !spec.OwnsPrefix && !query.OwnsPrefix && spec.Mode == mapping.Invalidate:
@@ -157,7 +157,7 @@ func (s *Server) formerCleanups(ctx context.Context, name string, allOwned bool)
 func (s *Server) refuseIfRemoving(name string) (err error) {
 	s.view(func(v view) {
 		if m, _ := v.Mapping(name); m.IsBeingRemoved() {
-			const format = "the cache %s is being removed; wait until it is gone, or keep it with quiesce cleanup cancel %d"
+			const format = "the cache %s is being removed; wait until it is gone, or keep it with `quiesce cleanup cancel %d`"
 			err = problem(api.CodeMappingInUse, fmt.Sprintf(format, name, m.Removal.Cleanup))
 		}
 	})

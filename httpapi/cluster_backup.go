@@ -170,7 +170,7 @@ func (s *Server) restore(ctx context.Context, in *Restoring) (*answer[api.Restor
 }
 
 // sendBackup is the advice if the body is not a backup. With -d, curl changes the file and sends it as a form.
-const sendBackup = "send the backup as it is: quiesce backup restore FILE, or curl --data-binary @FILE -H 'Content-Type: " + api.ContentBackup + "'"
+const sendBackup = "send the backup as it is: `quiesce backup restore FILE`, or curl --data-binary @FILE -H 'Content-Type: " + api.ContentBackup + "'"
 
 // uploading reports whether the handler reads the body of a request itself.
 func uploading(c *gin.Context) bool { return c.FullPath() == restorePath && c.Request.Method == post }

@@ -108,7 +108,7 @@ var ErrTransactionNotFound = errors.New("transaction not found")
 // Errors of Mappings.
 var (
 	ErrSourceUnreachable = errors.New("source unreachable")
-	ErrTableChanged      = errors.New("the mapping does not fit its table")
+	ErrTableChanged      = errors.New("the cache does not fit its table")
 	ErrNoSources         = errors.New("this server has no sources")
 	ErrTargetUnreachable = errors.New("target unreachable")
 )

@@ -108,7 +108,11 @@ func refusedBy(r fsm.Result) *refusal {
 
 // absent returns the refusal for a missing object. An index of 0 is omitted.
 func absent(code fsm.Code, subject string, index uint64) *refusal {
-	return refusedBy(fsm.Result{Code: code, Detail: "no such " + thingOf(code) + ": " + subject, Index: index})
+	thing := thingOf(code)
+	if code == fsm.CodeMappingNotFound { // the state knows a cache as its mapping
+		thing = "cache"
+	}
+	return refusedBy(fsm.Result{Code: code, Detail: "no such " + thing + ": " + subject, Index: index})
 }
 
 // thingOf returns the kind of object that a code reports as missing, such as service, or "" for all other codes.
@@ -174,7 +178,7 @@ func (s *Server) unreached(code api.Code, err error) *refusal {
 		p.Lasting = failure.Lasting
 	}
 	if s.cfg.ConfigFile != "" {
-		p.Next = "quiesce-node check --config " + text.Shell(s.cfg.ConfigFile) + " tries the settings of node " + s.cfg.Node
+		p.Next = "`quiesce-node check --config " + text.Shell(s.cfg.ConfigFile) + "` tries the settings of node " + s.cfg.Node
 	}
 	return p
 }

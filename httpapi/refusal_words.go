@@ -8,7 +8,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 )
 
-// The state stores a refusal under its idempotency key, so the state machine cannot change its words. The API says more instead.
+// A refusal of the state machine names no other object. The API looks that up, as far as the caller may see it.
 
 // clearerDetail returns what exactly stands in the way of a refused command, or "" if the state machine's own detail will do.
 func (s *Server) clearerDetail(c fsm.Command, code fsm.Code) (detail string) {
@@ -45,7 +45,7 @@ func (v view) blockingRolloutText(services []string) (detail string) {
 	v.Rollouts(0, func(p fsm.Rollout) bool {
 		shared := slices.IndexFunc(services, func(name string) bool { return slices.Contains(p.Rules.Services, name) })
 		if shared >= 0 && (p.State == fsm.RolloutRunning || p.State == fsm.RolloutPaused) {
-			detail = fmt.Sprintf("rollout %d of %s is still %s; let it finish, or run quiesce rollout cancel %[1]d", p.ID, services[shared], p.State)
+			detail = fmt.Sprintf("rollout %d of %s is still %s; let it finish, or run `quiesce rollout cancel %[1]d`", p.ID, services[shared], p.State)
 		}
 		return detail == ""
 	})

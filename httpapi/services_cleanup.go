@@ -217,5 +217,5 @@ func (s *Server) threadIsNoID(ctx context.Context, thread uint64) error {
 			return problem(api.CodeTrxNotFound, fmt.Sprintf("%d is a MySQL thread id; use the id of its transaction, which is %s", thread, t.ID))
 		}
 	}
-	return problem(api.CodeTrxNotFound, fmt.Sprintf("%d is no transaction id; quiesce transaction ls shows ids of the form SOURCE.THREAD.TRANSACTION", thread))
+	return problem(api.CodeTrxNotFound, fmt.Sprintf("%d is no transaction id; `quiesce transaction ls` shows ids of the form SOURCE.THREAD.TRANSACTION", thread))
 }

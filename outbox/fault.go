@@ -77,12 +77,12 @@ var (
 		{rediscache.ErrUnreachable, fault{class: ClassTargetDown, detail: "Redis did not respond"}},
 		{context.DeadlineExceeded, fault{class: ClassTargetDown, detail: "Redis did not respond in time"}},
 		{rediscache.ErrNotPrimary, fault{class: ClassTargetNotPrimary, detail: "Redis is a read-only replica, or not the primary of the key"}},
-		{rediscache.ErrSnooze, fault{class: ClassTargetBusy, detail: "Redis refuses writes for now; quiesce why shows its error"}},
+		{rediscache.ErrSnooze, fault{class: ClassTargetBusy, detail: "Redis refuses writes for now; `quiesce why` shows its error"}},
 		{rediscache.ErrOutOfMemory, fault{class: ClassTargetFull, detail: "Redis is out of memory"}},
 		{rediscache.ErrDenied, fault{class: ClassTargetDenied, detail: "Redis denies this node's account access"}},
 		{rediscache.ErrUnconfirmed, fault{class: ClassTargetUnconfirmed, detail: "too few Redis servers confirmed the write"}},
 		{rediscache.ErrConfig, fault{class: ClassTargetConfig, detail: "the target cannot do what its configuration asks for"}},
-		{nil, fault{class: ClassTargetUnexpected, detail: "unexpected Redis error; quiesce why shows it while it lasts", suspect: true}},
+		{nil, fault{class: ClassTargetUnexpected, detail: "unexpected Redis error; `quiesce why` shows it while it lasts", suspect: true}},
 	}
 	sourceFaults = []struct {
 		sentinel error
@@ -94,9 +94,9 @@ var (
 		{context.DeadlineExceeded, fault{class: ClassSourceDown, detail: "MySQL did not respond in time"}},
 		{mysql.ErrNotPrimary, fault{class: ClassSourceNotPrimary, detail: "the source is read-only"}},
 		{mysql.ErrDenied, fault{class: ClassSourceDenied, detail: "MySQL denies this node's account access"}},
-		{mysql.ErrTableChanged, fault{class: ClassTableChanged, detail: "the table no longer matches the mapping"}},
-		{shard.ErrMisfit, fault{class: ClassTableChanged, detail: "the table no longer matches the mapping"}},
-		{nil, fault{class: ClassSourceUnexpected, detail: "unexpected MySQL error; quiesce why shows it while it lasts", suspect: true}},
+		{mysql.ErrTableChanged, fault{class: ClassTableChanged, detail: "the table no longer matches the cache"}},
+		{shard.ErrMisfit, fault{class: ClassTableChanged, detail: "the table no longer matches the cache"}},
+		{nil, fault{class: ClassSourceUnexpected, detail: "unexpected MySQL error; `quiesce why` shows it while it lasts", suspect: true}},
 	}
 )
 

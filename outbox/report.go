@@ -146,7 +146,7 @@ func (r *report) ops(run *run) []fsm.Op {
 }
 
 const (
-	causeUnnamed = "a change was reported with the former key columns of its mapping"
+	causeUnnamed = "a change was reported with the former key columns of the cache"
 	causeWaited  = "keys were invalidated while their table did not fit the cache"
 )
 

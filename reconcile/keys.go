@@ -79,7 +79,7 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	case p.logged.From != "" || p.logged.To != "" || p.logged.SamplePPM%1_000_000 != 0:
 		return nil, &failure{"not_comparable: keys without a row have no place in a range or a sample of the table"}
 	case slices.Contains(k.prefixes, "") && spec.OwnsPrefix:
-		return nil, &failure{"not_comparable: a key template begins with a column, so no prefix is the mapping's own"}
+		return nil, &failure{"not_comparable: a key template begins with a column, so no prefix is the cache's own"}
 	}
 	k.approval = p.presentApproval()
 	k.question = newQuestion()

@@ -30,7 +30,7 @@ type failure struct{ reason string }
 func (f *failure) Error() string { return f.reason }
 
 // tableChanged is used if the mapping's record does not explain how the table has changed.
-var tableChanged = &failure{"table_changed: the table is not, or no longer, what the mapping was accepted with; put the mapping again"}
+var tableChanged = &failure{"table_changed: the table is not, or no longer, what the cache was accepted with; declare the cache again"}
 
 // waits maps errors that pass by themselves, or after an operator's help, to the codes that Progress shows.
 var waits = []struct {

@@ -287,7 +287,7 @@ func (p *reconciliation) mappingRecord() (fsm.Mapping, error) {
 	var m fsm.Mapping
 	p.log.View(func(s *fsm.State) { m, _ = s.Mapping(p.name) })
 	if m.Revision != p.revision {
-		return m, &failure{fmt.Sprintf("mapping_changed: the reconciliation began with revision %d, the mapping is now at %d; start another reconciliation",
+		return m, &failure{fmt.Sprintf("mapping_changed: the reconciliation began with revision %d, the cache is now at %d; start another reconciliation",
 			p.revision, m.Revision)}
 	}
 	if m.Changed != "" {
@@ -322,7 +322,7 @@ func (p *reconciliation) comparesRows() bool {
 func (p *reconciliation) suits() error {
 	switch {
 	case !p.comparesRows() && !p.logged.Orphans:
-		return &failure{"not_comparable: the mapping only invalidates, so readers fill its keys and any value of a present row is right"}
+		return &failure{"not_comparable: the cache only invalidates, so readers fill its keys and any value of a present row is right"}
 	case p.logged.Fill && p.mapping.Spec().Mode != mapping.WriteThrough:
 		return &failure{"not_fillable: in mode " + string(p.mapping.Spec().Mode) + " readers write the cache, and missing keys are not filled"}
 	}

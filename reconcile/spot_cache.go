@@ -117,7 +117,7 @@ func (c *mappingSpotChecks) follow(now spotRecord) {
 	tableChanged := now.Index != was.Index || now.Origin != was.Origin || now.Captured != was.Captured
 	c.wanted = c.wanted || tableChanged || compared || wasSuspended || now.servers != was.servers
 	if !usable {
-		c.noteHindrance("this node cannot use the mapping, or its source or target")
+		c.noteHindrance("this node cannot use the cache, or its source or target")
 	}
 	if tableChanged || compared || wasSuspended != c.suspended {
 		c.publish()

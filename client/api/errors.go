@@ -168,7 +168,7 @@ var Meanings = map[Code]Meaning{
 	CodeCleanupEnded:           {http.StatusConflict, "The cleanup has ended"},
 	CodePatternInUse:           {http.StatusConflict, "A live service declares an overlapping pattern"},
 	CodeTrxNotFound:            {http.StatusNotFound, "There is no such transaction"},
-	CodeMappingNotFound:        {http.StatusNotFound, "There is no such mapping"},
+	CodeMappingNotFound:        {http.StatusNotFound, "There is no such cache"},
 	CodeMappingInUse:           {http.StatusConflict, "The mapping is in use"},
 	CodeCacheRefused:           {http.StatusConflict, "The cache cannot be added yet"},
 	CodePreparedNotFound:       {http.StatusNotFound, "There are no such prepared events"},

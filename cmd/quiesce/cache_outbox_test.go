@@ -35,7 +35,7 @@ func TestOutbox_CommandsAreThoseOfTheAPI(t *testing.T) {
 		{"mapping ls", 0, "order:{id}"},
 		{"mapping show orders", 0, "mode: invalidate"},
 		{"mapping show nothing", 1, "mapping_not_found"},
-		{"mapping show nothing", 1, "no such mapping"},
+		{"mapping show nothing", 1, "no such cache"},
 		{"cache status nothing", 1, "no such cache: nothing"},
 		{"mapping check orders", 0, "it can be declared"},
 		{"mapping check other -f " + file, 0, "it can be declared"},

@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/quiescehq/quiesce/client"
-	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cmd/quiesce/guard"
 )
@@ -73,12 +72,6 @@ func (c *cli) run(args []string) int {
 	err := root.Execute()
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedName() == "addr" {
 		err = advise(usage("%w", unknown), "--addrs takes the addresses of the nodes")
-	}
-
-	// The state knows a cache as its mapping, but a message should have the word that the user has typed.
-	isMissing := refusedWith(err, api.CodeMappingNotFound)
-	if refused := refusalOf(err); isMissing && refused != nil && !strings.Contains(strings.Join(args, " "), "mapping") {
-		refused.Detail = strings.Replace(refused.Detail, "mapping", "cache", 1)
 	}
 	return c.exit(err)
 }

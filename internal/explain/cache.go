@@ -159,7 +159,7 @@ var waits = map[string]api.Why{
 	"outbox_not_running": {Text: "The leader has not started to deliver changes yet."},
 	"source_missing":     {Text: "The leader's configuration does not have its source.", Next: "quiesce source ls"},
 	"source_unreachable": {Text: "MySQL does not answer.", Next: "quiesce source ls"},
-	"source_locked":      {Text: "Another MySQL session holds a lock on the table.", Next: "SHOW PROCESSLIST in MySQL lists the sessions."},
+	"source_locked":      {Text: "Another MySQL session holds a lock on the table.", Next: "To list the sessions, run in MySQL: SHOW PROCESSLIST"},
 	"shard_changed":      {Text: "One of its shards has other columns, so it waits until all are migrated.", Next: "quiesce cache status MAPPING"},
 	"source_not_primary": {Text: "Its MySQL server is not the primary.", Next: "quiesce source ls"},
 	"source_denied":      {Text: "MySQL refuses its account.", Next: "quiesce mapping grants MAPPING"},

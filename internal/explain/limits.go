@@ -20,7 +20,7 @@ type Limit struct {
 
 // limitTexts has for each limit what it counts, and how an operator makes room.
 var limitTexts = map[string]struct{ unit, next string }{
-	LimitBytes:  {"MiB", "Look for events that are not delivered with quiesce outbox stats, and for locks that are not released with quiesce lock ls."},
+	LimitBytes:  {"MiB", "Look for events that are not delivered with `quiesce outbox stats`, and for locks that are not released with `quiesce lock ls`."},
 	"sessions":  {"sessions", "Find the client that does not close its sessions: quiesce session ls"},
 	"locks":     {"locks", "Find the client that does not release its locks: quiesce lock ls"},
 	"tickets":   {"waits for locks", "Find the locks that many clients wait for: quiesce lock ls"},

@@ -163,7 +163,7 @@ func decodeSpec(r *reader, raw json.RawMessage) *api.MappingSpec {
 	decoder := json.NewDecoder(bytes.NewReader(raw))
 	decoder.UseNumber() // the numbers of conditions keep their digits
 	if err := decoder.Decode(spec); err != nil {
-		r.note("The mapping cannot be read: " + err.Error())
+		r.note("The specification of the cache cannot be read: " + err.Error())
 		return nil
 	}
 	return spec

@@ -77,7 +77,7 @@ func removalResult(name string, now *api.Caches) string {
 	case at >= 0:
 		return ""
 	case slices.ContainsFunc(now.FormerKeys, func(keys api.FormerKeys) bool { return keys.Cache == name }):
-		return "The cache " + name + " was removed. Some of its former keys are still in Redis; quiesce cache status lists them until they are gone."
+		return "The cache " + name + " was removed. Some of its former keys are still in Redis; `quiesce cache status` lists them until they are gone."
 	}
 	return "The cache " + name + " was removed."
 }

@@ -27,7 +27,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"multiline": multiline, "facts": facts, "indented": indented, "purpose": purpose, "deed": deed, "size": text.Size,
 		"unchecked": explain.Unchecked, "evidence": explain.Evidence, "expiry": explain.Expiry,
 		"differences": explain.Differences, "contains": slices.Contains[[]string],
-		"reassures": explain.Reassures, "phrases": phrases,
+		"reassures": explain.Reassures, "phrases": text.Phrases,
 		"counted": text.Count, "backupFaults": explain.BackupFaults, "noBackups": explain.NoBackups,
 	}).ParseFS(files, "templates/*.html"))
 	sets := map[string]*template.Template{}
@@ -94,10 +94,8 @@ func button(name string, on any, number ...uint64) data {
 
 // advice splits the next step of a Why into its words and the command at its end, if there is one.
 func advice(next string) data {
-	if at := strings.Index(": "+next, ": quiesce"); at >= 0 {
-		return data{"Words": next[:at], "Command": next[at:]}
-	}
-	return data{"Words": next}
+	words, command := text.FinalCommand(next)
+	return data{"Words": words, "Command": command}
 }
 
 // headline splits a long explanation after its first clause, which is all that is printed in bold.

@@ -67,7 +67,7 @@ func (c *cleaner) spare(ctx context.Context) error {
 			}
 			if v, lost := s.LostUser(x); lost {
 				cancels = append(cancels, fsm.CancelCleanup{ID: x.ID, WallMs: uint64(time.Now().UnixMilli()),
-					Reason: fmt.Sprintf("instance %s/%s was lost and may still serve; if it is gone, remove the keys with quiesce cleanup new", v.Service, v.Name)})
+					Reason: fmt.Sprintf("instance %s/%s was lost and may still serve; if it is gone, remove the keys with `quiesce cleanup new`", v.Service, v.Name)})
 			}
 			return true
 		})

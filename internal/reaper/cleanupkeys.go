@@ -12,8 +12,8 @@ import (
 
 var (
 	// errNoMapping means that the mapping whose keys a cleanup removes is gone, or cannot be used.
-	errNoMapping = errors.New("its mapping does not exist, or this version cannot use it")
-	errTemplate  = errors.New("its template does not fit the table of its mapping")
+	errNoMapping = errors.New("its cache does not exist, or this version cannot use it")
+	errTemplate  = errors.New("its template does not fit the table of its cache")
 )
 
 // removable returns the keys that the cleanup may remove, and counts those that it spares. A pattern can match more than was

@@ -335,7 +335,7 @@ func (f *fanOutWorker) noteFill(children int, isRest bool) {
 func (f *fanOutWorker) readPage(ctx context.Context, x fsm.FanOut, limit int) (page fsm.FanOutPage, rows []fsm.RowRef, err error) {
 	of, values := f.rule.ParentOf(x.Parent)
 	if of == nil {
-		return page, nil, &mapping.KeyError{Part: -1, Reason: "names no parent of the mapping"}
+		return page, nil, &mapping.KeyError{Part: -1, Reason: "names no parent of the cache"}
 	}
 
 	query := mysql.ChildQuery{Of: of, Parents: [][]string{values}, Limit: limit, Paged: true}

@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	errRestartSession = errors.New("a mapping or a table has changed")
+	errRestartSession = errors.New("a cache or a table has changed")
 	errReassigned     = fmt.Errorf("%w: the reader has other orders", errRestartSession)
 	errNotLogged      = errors.New("the log did not take the changes")
 )
@@ -102,7 +102,7 @@ func (r *reader) step(ctx context.Context) error {
 	case len(assigned.mappings) == 0:
 		r.state.set(StateIdle, "", "")
 		r.state.drained.Store(number)
-		if err := r.forget(ctx, "no mapping is captured"); err != nil {
+		if err := r.forget(ctx, "no cache is captured"); err != nil {
 			return err
 		}
 	case assigned.paused:

@@ -231,7 +231,7 @@ func (s *session) compile() map[string]*mapping.Mapping {
 		if err == nil {
 			rules[name] = rule
 		} else {
-			unfit[name] = "this version cannot use the mapping, so its changes are not captured"
+			unfit[name] = "this version cannot use the cache, so its changes are not captured"
 		}
 	}
 

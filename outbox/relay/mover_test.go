@@ -166,7 +166,7 @@ func TestRelay_RowsThatCannotBeAcceptedAreSetAside(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	bad := []struct{ mapping, pk, reason string }{
-		{"unknown", `["1"]`, "no such mapping"},
+		{"unknown", `["1"]`, "no such cache"},
 		{mappingName, `["wrong"]`, "part 0 is wrong"},
 		{mappingName, `{"id": 1}`, "no JSON array"},
 		{mappingName, `[]`, "no JSON array"},

@@ -16,7 +16,7 @@ import (
 const keyPartsMax = 16 // in the API's pk, old_key and new_key
 
 // errMapper means that this version cannot use a mapping. The rows themselves may be valid.
-var errMapper = errors.New("a mapping of the state cannot be used by this version")
+var errMapper = errors.New("a cache of the state cannot be used by this version")
 
 // sorted is the result of one reading, divided into valid and invalid rows.
 type sorted struct {
@@ -54,7 +54,7 @@ func (m *mover) sort(ctx context.Context, rows []mysql.OutboxRow) (sorted, error
 			out.whole[row.Mapping] = err.Error()
 			out.accepted = append(out.accepted, row.ID)
 		case err != nil:
-			return sorted{}, fmt.Errorf("%w: row %d of mapping %s: %w", errMapper, row.ID, row.Mapping, err)
+			return sorted{}, fmt.Errorf("%w: row %d of cache %s: %w", errMapper, row.ID, row.Mapping, err)
 		default:
 			out.accepted = append(out.accepted, row.ID)
 		}
@@ -92,7 +92,7 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 	record, ok := mappings[row.Mapping]
 	switch {
 	case !ok:
-		return nil, fmt.Errorf("%w: no such mapping", ErrKey)
+		return nil, fmt.Errorf("%w: no such cache", ErrKey)
 	case row.TooLong:
 		row.TooLong = false
 		others, _ := m.rowsOf(ctx, mappings, row) // the row is refused in any case, but its former key may be short

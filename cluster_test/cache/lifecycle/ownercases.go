@@ -102,7 +102,7 @@ func formerKeys(s *scene) string {
 	s.begin()
 	s.redis.Do("SET", s.table+":lock", "of another program")
 	out := s.quiesce("cache add @ --key '@:v2:{id}'", 0)
-	command := s.advice(out, "cleanup new", " counts them")
+	command := s.advice(out, "cleanup new", "` counts them")
 	s.quiesce(command, 0, "nothing was removed")
 	s.quiesce(command+" --yes", 0)
 	s.eventually("the former keys to be removed", func() bool { return s.get("@:1")+s.get("@:5")+s.get("@:9") == "" })
@@ -119,7 +119,7 @@ func formerKeys(s *scene) string {
 		s.t.Errorf("it advises to remove keys that the cache does not own:\n%s", out)
 	}
 	s.quiesce("cache add @ --owns-prefix", 0)
-	s.quiesce(s.advice(s.quiesce("cache add @ --key '@:{id}' --owns-prefix", 0), "cleanup new", " counts them")+" --yes", 0)
+	s.quiesce(s.advice(s.quiesce("cache add @ --key '@:{id}' --owns-prefix", 0), "cleanup new", "` counts them")+" --yes", 0)
 	return s.judge(changedTable)
 }
 

@@ -29,7 +29,7 @@ const (
 
 var (
 	// adviceInWords matches the step of a cause that leaves a person a choice, and therefore has no single command.
-	adviceInWords = regexp.MustCompile(`run quiesce |give Redis more memory`)
+	adviceInWords = regexp.MustCompile("run `?quiesce |give Redis more memory")
 	// unnamedCaches matches a cause that holds for more caches than it names.
 	unnamedCaches = regexp.MustCompile(`other caches, such as| and \d+ more\.`)
 )

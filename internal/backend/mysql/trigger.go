@@ -20,7 +20,7 @@ const (
 )
 
 // ErrTrigger means that a mapping cannot have triggers.
-var ErrTrigger = errors.New("no triggers for this mapping")
+var ErrTrigger = errors.New("no triggers for this cache")
 
 // TriggerSpec describes the changes for which triggers write outbox rows.
 type TriggerSpec struct {

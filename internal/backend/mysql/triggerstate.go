@@ -168,13 +168,13 @@ func (spec TriggerSpec) uncovered(found map[string]storedTrigger) string {
 	names := triggerNames(spec.Mapping)
 	insert, update := found[names[0]].Body, found[names[1]].Body
 	if strings.Count(insert, "NEW.`") != len(spec.key()) {
-		return "its triggers report other key columns than the mapping has"
+		return "its triggers report other key columns than the cache has"
 	}
 	rest := insert
 	for _, column := range spec.key() {
 		var named bool
 		if _, rest, named = strings.Cut(rest, "NEW."+quote(column)); !named {
-			return "its triggers report other key columns than the mapping has"
+			return "its triggers report other key columns than the cache has"
 		}
 		if spec.misreads(insert, column) {
 			return "its triggers were written for another type of column " + column + ", so changes are missed"

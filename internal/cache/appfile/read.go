@@ -181,7 +181,7 @@ func (app *App) take(r *reading, doc document) {
 		c.Request = doc.Caches[name].request(r, doc)
 		c.Schedule = doc.Caches[name].Schedule.request(r)
 		if size := len(c.Request.Spec); size > api.SpecBytesMax {
-			r.require(false, "", "its mapping has %d bytes, and may have at most %d", size, api.SpecBytesMax)
+			r.require(false, "", "its specification has %d bytes, and may have at most %d", size, api.SpecBytesMax)
 			return // aliases may repeat it until the memory is full
 		}
 		app.Caches = append(app.Caches, c)

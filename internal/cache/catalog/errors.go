@@ -13,7 +13,7 @@ import (
 var (
 	ErrSourceUnreachable = errors.New("source unreachable")
 	ErrTargetUnreachable = errors.New("target unreachable")
-	ErrTableChanged      = errors.New("the mapping does not fit its table")
+	ErrTableChanged      = errors.New("the cache does not fit its table")
 )
 
 // PublicReason returns a class of failure. It never returns the driver's text, which may contain addresses and

@@ -64,7 +64,7 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 		now = namedKey{"pk", e.PK}
 	}
 	if len(e.Old) == 0 && len(now.raw) == 0 {
-		return nil, &mapping.InvalidError{Faults: []mapping.Fault{{Field: now.field, Reason: "is needed: the mapping's key columns are " + columnNames(rule.KeyColumns())}}}
+		return nil, &mapping.InvalidError{Faults: []mapping.Fault{{Field: now.field, Reason: "is needed: the cache's key columns are " + columnNames(rule.KeyColumns())}}}
 	}
 
 	// A row that could not have a key before its change has none in Redis either, unless an application has stored one.
@@ -262,7 +262,7 @@ func (m Mappings) Look(ctx context.Context, record fsm.Mapping, key string) (api
 		if now, moved := m.tables.lookLately(ctx, record); moved {
 			return m.Look(ctx, now, key)
 		}
-		return api.KeyCheck{}, fmt.Errorf("%w: put the mapping again", ErrTableChanged)
+		return api.KeyCheck{}, fmt.Errorf("%w: declare the cache again", ErrTableChanged)
 	}
 	return shown, edgeError(err)
 }

@@ -48,7 +48,7 @@ func KeyOfOtherType(log leader.Log, name, key string) (command fsm.Command) {
 			return
 		}
 
-		detail := fmt.Sprintf("%s is not a %s; if it is a cache, first run quiesce cache add %s --overwrite, and if not, set on_wrong_type: ignore",
+		detail := fmt.Sprintf("%s is not a %s; if it is a cache, first run `quiesce cache add %s --overwrite`, and if not, set on_wrong_type: ignore",
 			text.Clip(key, shownKeyBytesMax), spec.Encoding.Type(), name)
 		command = observe.Gap(name, fsm.CauseOtherType.With(detail))
 	})

@@ -63,14 +63,14 @@ func (f *Facts) otherSpelling() *finding {
 
 	why := "Redis has had keys that spell their rows in another case than MySQL does. No change invalidates such a key, so it is stale " +
 		"until a scan meets it. Let your application build its keys in lower case. This state ends a minute after the last such key, " +
-		"or with " + f.repairCommand()
+		"or with " + text.Command(f.repairCommand())
 	if f.OtherSpelling.IsPermanent {
 		why = "Redis has a key without an expiry that spells a row in another case than MySQL does. No change invalidates it, and " +
-			"Quiesce does not delete it unasked. If it is a cached row, run " + f.repairCommand() + ", and approve its deletion. " +
-			"If it is other data, name it with " + f.addCommand() + " --keep"
+			"Quiesce does not delete it unasked. If it is a cached row, run " + text.Command(f.repairCommand()) + ", and approve its deletion. " +
+			"If it is other data, name it with " + text.Command(f.addCommand()+" --keep PATTERN")
 	}
 
-	why += ". To accept the risk instead, run " + f.addCommand() + " --accept-spellings"
+	why += ". To accept the risk instead, run " + text.Command(f.addCommand()+" --accept-spellings")
 	if f.Mapping.File != "" {
 		why += ", and set accept_spellings: true in your YAML file"
 	}
@@ -111,7 +111,7 @@ func (f *Facts) relapsed() *finding {
 	}
 
 	why := "keys have come back with the same difference in " + text.List(columns) + " after their removal, so Quiesce no longer " +
-		"removes them for it. If your application reads stale rows, fix that and run " + f.repairCommand() +
+		"removes them for it. If your application reads stale rows, fix that and run " + text.Command(f.repairCommand()) +
 		". If it computes these values, stop comparing them"
 	if f.Mapping.File != "" {
 		why += ", and add them to exclude in the file " + f.Mapping.File

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Most dead letters have their cause in their row, whose next change replaces them. But a key of another type can disappear without any
@@ -31,7 +32,7 @@ func (f *Facts) deadRows() *finding {
 	why := f.deadLetters()
 	if f.absenceMeansEmpty() {
 		why += ". Readers would take such a group for an empty one, so barriers fail. If it has too many rows, raise group.max or set " +
-			"group.limit in the mapping, and run " + f.addCommand() + " -f FILE" + f.fileRemark()
+			"group.limit in its specification, and run " + text.Command(f.addCommand()+" -f FILE") + f.fileRemark()
 	}
 	return different(api.CacheDeadLetters, why, "quiesce outbox dead replay --mapping "+f.Mapping.Name)
 }

@@ -118,7 +118,7 @@ func (f *Facts) withReconciliation(found *finding) *finding {
 
 	if p.Mode == fsm.ReconciliationInvalidate && p.IsAutomatic() {
 		removed := max(p.Unchecked.Keys, p.Counts.Repaired)
-		found.why += fmt.Sprintf(" and removes the keys gradually, %d so far (to stop it: quiesce reconciliation pause %d)", removed, p.ID)
+		found.why += fmt.Sprintf(" and removes the keys gradually, %d so far (to stop it: `quiesce reconciliation pause %d`)", removed, p.ID)
 	}
 	if f.HeldBack != "" {
 		found.why += "; it is held back because " + f.HeldBack

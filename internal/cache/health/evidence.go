@@ -129,7 +129,7 @@ func (f *Facts) unseen() string {
 
 	if !comparesAll && f.oldKeys() == nil && f.mayHaveOldKeys() {
 		notes = append(notes, "unverified keys from before the adoption may be stale until they expire, "+
-			"their rows change, or you run "+f.repairCommand())
+			"their rows change, or you run "+text.Command(f.repairCommand()))
 	}
 	return strings.Join(notes, "; ")
 }

@@ -51,7 +51,7 @@ func FormerKeys(s *fsm.State, cache string) (all []api.FormerKeys) {
 			condition = "if no other program has such keys, "
 		}
 		all = append(all, api.FormerKeys{Cache: f.Mapping, Target: f.Target, Templates: spec.Templates(), Patterns: spec.KeyPatterns(),
-			Owned: spec.OwnsPrefix, Note: fmt.Sprintf("its former keys %s are no longer updated; %s%s --yes removes them",
+			Owned: spec.OwnsPrefix, Note: fmt.Sprintf("its former keys %s are no longer updated; %s`%s --yes` removes them",
 				strings.Join(spec.Templates(), ", "), condition, explain.CleanupCommand(f.Mapping, spec))})
 	}
 	return all

@@ -16,9 +16,9 @@ func (f *Facts) unended(p fsm.Prepared) *finding {
 		return found
 	}
 
-	why += ". If it hangs, quiesce transaction ls lists it once it is long, and quiesce transaction kill ID --reason TEXT ends it"
+	why += ". If it hangs, `quiesce transaction ls` lists it once it is long, and `quiesce transaction kill ID --reason TEXT` ends it"
 	if p.Probes == 0 {
-		why += ". The leader checks its fence when its TTL has passed, which quiesce outbox prepared shows"
+		why += ". The leader checks its fence when its TTL has passed, which `quiesce outbox prepared` shows"
 	}
 	return behind(api.CacheTransactionOpen, why, "quiesce transaction ls")
 }

@@ -23,8 +23,8 @@ const (
 	lookedWithin = time.Minute     // how long a cache stays in step while its spot checks cannot look
 
 	notOwned = "Quiesce removes such keys only if you confirm that no other program uses them, " +
-		"and then approve their removal with quiesce reconciliation approve. If they are other data, name them with quiesce cache add NAME --keep PATTERN"
-	neverCompared = "it has not been compared with its table since its mapping was created or changed"
+		"and then approve their removal with `quiesce reconciliation approve ID`. If they are other data, name them with `quiesce cache add NAME --keep PATTERN`"
+	neverCompared = "it has not been compared with its table since it was added or changed"
 	spottedWrong  = "a spot check has found keys that differ from the table"
 )
 
@@ -81,7 +81,7 @@ func (f *Facts) directEvents() *finding {
 	}
 
 	// No command helps before the application has changed.
-	advice := fmt.Sprintf("once your application reports them in its transactions, run %s --way outbox. If source %s has no outbox, first run %s",
+	advice := fmt.Sprintf("once your application reports them in its transactions, run `%s --way outbox`. If source %s has no outbox, first run `%s`",
 		f.addCommand(), source, mapping.OutboxCommand(source))
 	return unknown(api.CacheDirectEvents, why+advice, "")
 }
@@ -103,7 +103,7 @@ func (f *Facts) stopped() *finding {
 		why += ". That cluster shows no sign of life. Take the keys over only if it is gone for good, or has another Redis"
 		return unknown(api.CacheKeysClaimed, why, takeOver)
 	}
-	why += "; give it another --key, or remove it. If it has got another Redis, or the other cache should stop, run " + takeOver
+	why += "; give it another --key, or remove it. If it has got another Redis, or the other cache should stop, run " + text.Command(takeOver)
 	return unknown(api.CacheKeysClaimed, why, "")
 }
 
@@ -135,7 +135,7 @@ func (f *Facts) needsRepair(need fsm.Need, repair Repair) *finding {
 // deadCauses explains the usual classes of failure, as package outbox stores them with a dead letter.
 var deadCauses = map[string]string{
 	"wrong_type":   "a key already holds another Redis type",
-	"unrenderable": "the mapping cannot turn a row into a key and a value",
+	"unrenderable": "the cache cannot turn a row into a key and a value",
 	"too_large":    "a row or its value is too large",
 	"pk_invalid":   "an event has an invalid primary key",
 }
@@ -186,7 +186,7 @@ func (f *Facts) tableChanged() *finding {
 
 	// Only a person knows what has happened to the table, so no single command is right.
 	why := fmt.Sprintf("the table %s is gone, or the source's account may not see it. The cache recovers when you restore the table or "+
-		"the grant. If the table was renamed, run %s --table NEW; if it was dropped for good, run quiesce cache rm %s",
+		"the grant. If the table was renamed, run `%s --table NEW`; if it was dropped for good, run `quiesce cache rm %s`",
 		strings.Join(f.Spec.Tables(), " or "), f.addCommand(), m.Name)
 	return unknown(api.CacheTableChanged, why+f.fileRemark(), "")
 }
@@ -220,7 +220,7 @@ func (f *Facts) pausedBy(p fsm.Pause, scope api.OutboxScope) *finding {
 
 	// The reason may say that resuming does harm. The API adds its text for the callers who may read it.
 	if p.Reason != "" {
-		found.why += "; run " + found.next + " only when the operator's reason no longer applies"
+		found.why += "; run " + text.Command(found.next) + " only when the operator's reason no longer applies"
 		found.next = ""
 	}
 	return found
@@ -317,7 +317,7 @@ func (f *Facts) uncomparableRows(last fsm.Comparison) *finding {
 		return f.uncomparableInShards(why)
 	}
 
-	why += fmt.Sprintf(". First correct the rows that quiesce reconciliation show %d names", last.Reconciliation)
+	why += fmt.Sprintf(". First correct the rows that `quiesce reconciliation show %d` names", last.Reconciliation)
 	return f.uncachedRow(why, pk)
 }
 

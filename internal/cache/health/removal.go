@@ -37,7 +37,7 @@ func (f *Facts) removing() *finding {
 		found.why += "; target " + m.Target + " does not answer. Wait for it, or remove the cache without its keys"
 		found.next = "quiesce cache rm " + m.Name
 	case keys.State == fsm.CleanupRunning, keys.State == fsm.CleanupWaiting:
-		found.why += fmt.Sprintf(" (to keep the cache: quiesce cleanup cancel %d)", keys.ID)
+		found.why += fmt.Sprintf(" (to keep the cache: `quiesce cleanup cancel %d`)", keys.ID)
 	}
 	return found
 }

@@ -3,11 +3,12 @@ package health
 import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // respelled returns the finding for such a cache. Its command only shows the cache, because a script must not answer for a person.
 func (f *Facts) respelled() *finding {
-	confirm := "run " + f.addCommand() + " --confirm-key-form"
+	confirm := "run " + text.Command(f.addCommand()+" --confirm-key-form")
 	otherwise := "change the table back, and " + confirm
 	switch change, knowsTypes := f.Spec.StoredRespelling(f.Mapping.Columns); {
 	case change.Placeholder != "":

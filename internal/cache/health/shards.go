@@ -90,7 +90,7 @@ func (f *Facts) unfitShards() *finding {
 			f.refitCommand())
 	}
 
-	why += cause + "; go on with the migration, or change the table back. If it is not a shard, run " + f.skipCommand([]fsm.Shard{example})
+	why += cause + "; go on with the migration, or change the table back. If it is not a shard, run " + text.Command(f.skipCommand([]fsm.Shard{example}))
 	return unknown(api.CacheTableChanged, why, "")
 }
 
@@ -100,7 +100,7 @@ func (f *Facts) unexpectedShard() *finding {
 		return nil
 	}
 	why := fmt.Sprintf("%s matches %s and has become a shard, but it looks like a copy, so keys may hold rows that the application no "+
-		"longer has. If it is a shard, run quiesce cache add %s. Otherwise leave it out",
+		"longer has. If it is a shard, run `quiesce cache add %s`. Otherwise leave it out",
 		f.shards.odd[0].Shown(f.Mapping.Sources), f.Mapping.Table, f.Mapping.Name)
 	return unknown(api.CacheShardUnexpected, why, f.skipCommand(f.shards.odd))
 }

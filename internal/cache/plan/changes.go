@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Changes describes each setting in which a specification differs from the former one.
@@ -74,7 +75,7 @@ func FormerKeys(name string, old, now mapping.Spec) string {
 	if !old.OwnsPrefix || old.TableName() != now.TableName() || old.Source != now.Source {
 		return "the former keys " + strings.Join(slices.Concat(old.Templates(), old.Prefixes), ", ") + " stay in " + old.Target + ", and are no longer updated"
 	}
-	return "the former keys are no longer updated; " + explain.CleanupCommand(name, old) + " counts them, and removes them with --yes"
+	return "the former keys are no longer updated; " + text.Command(explain.CleanupCommand(name, old)) + " counts them, and removes them with --yes"
 }
 
 // withoutKeysOf returns a specification without the templates and prefixes that another specification has too.

@@ -203,7 +203,7 @@ func (d *checking) noteChanges() {
 	default:
 		d.plan.AsksKeyForm = true
 		d.note("warning", "%s; its barriers stay false until a person confirms that the application uses the new form: "+
-			"quiesce cache add %s --confirm-key-form", explain.Inactive(d.record), d.name)
+			"`quiesce cache add %s --confirm-key-form`", explain.Inactive(d.record), d.name)
 	}
 	if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
 		d.note("changes", "%s", former)

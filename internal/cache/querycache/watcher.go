@@ -330,7 +330,7 @@ func (w *watcher) setNote(note string) (changed bool) {
 func (w *watcher) noteError(err error) {
 	cause := "Redis does not answer as expected"
 	if rediscache.LacksRight(err) {
-		cause = "the Redis account lacks a right; quiesce mapping grants prints the ones that it needs"
+		cause = "the Redis account lacks a right; `quiesce mapping grants NAME` prints the ones that it needs"
 	}
 	if w.setNote(fmt.Sprintf("the keys with the prefix %s cannot be removed now, because %s", w.prefix, cause)) {
 		w.logger.Warn("cannot follow the keys with a prefix, retrying", "target", w.target.Name(), "prefix", w.prefix, "error", err)

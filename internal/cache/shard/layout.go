@@ -13,7 +13,7 @@ import (
 )
 
 // ErrMisfit means that a shard cannot be read with its mapping. The others can.
-var ErrMisfit = errors.New("it does not fit its mapping")
+var ErrMisfit = errors.New("it does not fit its cache")
 
 // layout has the shards of a mapping at one moment. It is immutable.
 type layout struct {
@@ -41,7 +41,7 @@ func newLayout(record fsm.Mapping, spec mapping.Spec, shards []fsm.Shard) *layou
 	l := &layout{revision: record.Revision, index: record.ShardsIndex, sources: record.Sources, byLabel: map[string][]*table{}, byHash: map[uint32]*table{}}
 	l.anyCase = spec.Mode == mapping.Invalidate
 	if !record.Sharded() {
-		l.unlisted = fmt.Errorf("%w: the mapping has just been changed or removed", mysql.ErrUnreachable)
+		l.unlisted = fmt.Errorf("%w: the cache has just been changed or removed", mysql.ErrUnreachable)
 	}
 	for _, source := range record.Sources {
 		if record.CapturedAt(source) == "" {

@@ -131,7 +131,7 @@ func (r *Replica) Restore(ctx context.Context, stream io.Reader, o RestoreOption
 	}
 	if own := r.stores.Identity().ClusterID; header.Cluster != own && !o.Foreign {
 		return Restored{}, &RefusedError{Code: CodeBackupForeign, Detail: fmt.Sprintf("the backup is of %s, and this is %s: to replace the state of this "+
-			"cluster with it, run quiesce backup restore FILE --foreign --reason TEXT", originText(header.Origin), clusterText(own, r.cfg.Cluster))}
+			"cluster with it, run `quiesce backup restore FILE --foreign --reason TEXT`", originText(header.Origin), clusterText(own, r.cfg.Cluster))}
 	}
 	level := min(max(header.NodeLevel, fsm.LevelMin), fsm.Level)
 	if _, err := r.allowedLevel(level); err != nil {

@@ -180,7 +180,7 @@ func (r *Replica) successor(ctx context.Context, id string) (raft.Server, error)
 	}
 	server, in := r.server(id)
 	if !in || server.Suffrage != raft.Voter {
-		return server, fmt.Errorf("node %s is not a voter now; start it, and wait until quiesce status shows it as one", id)
+		return server, fmt.Errorf("node %s is not a voter now; start it, and wait until `quiesce status` shows it as one", id)
 	}
 	if _, err := r.askStatus(ctx, r.locate(server), healthTimeout); err != nil {
 		return server, fmt.Errorf("node %s does not answer at %s", id, server.Address)
@@ -293,7 +293,7 @@ func (r *Replica) removeSafely(ctx context.Context, id string, forGood bool) err
 		return &RefusedError{Code: CodeNotLeader, Detail: "this node does not lead"}
 	}
 	if id == r.cfg.NodeID {
-		return &RefusedError{Code: CodeUnsafe, Detail: "a leader does not remove itself; transfer leadership first with quiesce node lead or POST /v1/cluster/transfer, or send the node SIGTERM"}
+		return &RefusedError{Code: CodeUnsafe, Detail: "a leader does not remove itself; transfer leadership first with `quiesce node lead` or POST /v1/cluster/transfer, or send the node SIGTERM"}
 	}
 	end, err := r.beginChange(ctx)
 	if err != nil {
