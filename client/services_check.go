@@ -142,7 +142,7 @@ func (m *member) tellHealth(ctx context.Context) {
 		m.toldFailing = failing
 	case errors.As(err, &refused) && !saysFenced(err) && !unanswered(err):
 		m.healthRefused.Do(func() {
-			m.app.log.Warn("Quiesce refuses the result of the ready check, and may count the instance as available: older nodes need an upgrade", "error", err)
+			m.app.log.Warn("Quiesce refuses the result of the ready check, and may count the instance as available", "error", err)
 		})
 	}
 }

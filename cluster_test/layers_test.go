@@ -28,7 +28,8 @@ var layers = [][]string{
 	{"httpapi", "outbox", "reconcile", "internal/page", "internal/alert"},
 	{"internal/cache", "internal/reaper", "internal/errorrate"},
 	{"internal/backend", "internal/cluster"},
-	{"fsm", "transport", "internal/mapping", "internal/explain", "internal/agent", "reconcile/bound", "reconcile/schedule"},
+	{"internal/explain"},
+	{"fsm", "transport", "internal/mapping", "internal/agent", "reconcile/bound", "reconcile/schedule"},
 	{"internal/util", "examples"},
 	{"client"},
 }
@@ -39,6 +40,7 @@ var owners = map[string][]string{
 	"github.com/hashicorp/go-hclog":     {"internal/cluster/replica/store", "transport/raftlog"},
 	"go.etcd.io/bbolt":                  {"internal/cluster/replica/store"},
 	module + "internal/cluster/replica": {"internal/cluster/replica", "internal/node", "httpapi", "quiescetest"}, // a task sees only a leader.Log
+	module + "internal/cache/health":    {"internal/cache/health", "internal/node", "httpapi"},                   // a watcher reports through package observe
 
 	"github.com/go-sql-driver/mysql":    {"internal/backend/mysql", "cluster_test", "examples"},
 	"github.com/go-mysql-org/go-mysql/": {"internal/backend/binlog"},
@@ -73,9 +75,9 @@ type limit struct {
 var limits = map[string]limit{
 	"client/api":              {silent: true},
 	"fsm":                     {silent: true, own: []string{"internal/util/text"}},
-	"internal/cache/observe":  {silent: true, own: []string{"fsm"}},
+	"internal/cache/observe":  {own: []string{"fsm", "internal/cluster/leader", "internal/mapping"}},
 	"internal/cluster/access": {silent: true},
-	"internal/explain":        {silent: true, own: []string{"client/api", "internal/util/text"}},
+	"internal/explain":        {silent: true, own: []string{"client/api", "fsm", "internal/mapping", "internal/util/text"}},
 	"internal/mapping":        {silent: true, own: []string{"client/keycase", "client/secretname", "internal/util/secret", "internal/util/text", "internal/util/zone"}},
 	"internal/mapping/forms":  {silent: true, own: []string{"client/secretname", "internal/mapping", "internal/util/secret"}},
 	"internal/util/secret":    {silent: true, own: []string{"internal/util/text"}},

@@ -23,7 +23,7 @@ import (
 
 // A follower forwards the keepalives of instances over one connection: see package trunk. It begins as a request that
 // only a node may make. The leader passes each keepalive through its whole handler, with the token of its sender. If
-// there is no trunk, as to a leader of an older version, keepalives are forwarded like all other requests.
+// there is no trunk, keepalives are forwarded like all other requests.
 //
 // A call has a line each for path, authorization and request id, and then the body. An answer has a line for the status
 // and for each of trunkHeaders, and then the body.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -11,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 
 	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 	"github.com/quiescehq/quiesce/internal/util/text"
@@ -42,7 +45,7 @@ func wantUnderstood(t *testing.T, place, advice string) (commands int) {
 	t.Helper()
 	for _, command := range commandsIn(advice) {
 		commands++
-		if _, err := parsed(wordsOf(command)[1:]); err != nil {
+		if _, err := parsed(wordsOf(command)[1:]); err != nil && !errors.Is(err, pflag.ErrHelp) {
 			t.Errorf("%s: %s: %v", place, command, err)
 		}
 	}

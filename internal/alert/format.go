@@ -80,7 +80,7 @@ func (n Notice) sentence() string {
 			return "Resolved: " + n.why.Text
 		}
 		if n.why.Next != "" {
-			return n.why.Text + " See: quiesce transaction ls. Next: " + n.why.Next
+			return n.why.Text + " See `quiesce transaction ls`. Next: " + n.why.Next
 		}
 		return n.why.Text + " See: quiesce why " + n.Service
 	case DeadLetter:

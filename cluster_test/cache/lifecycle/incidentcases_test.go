@@ -475,7 +475,7 @@ func renamedForGood(s *scene) string {
 	s.moveToWorld(newWorld(s.t, s.way, 1))
 	s.addQuietCaches("@")
 	s.exec("RENAME TABLE @ TO moved", "UPDATE moved SET price = 77")
-	s.awaitText("why", s.printing("why"), s.named("run quiesce cache add @ --table NEW;"))
+	s.awaitText("why", s.printing("why"), s.named("run `quiesce cache add @ --table NEW`;"))
 
 	s.quiesce("cache add @ --table moved", 0)
 	s.quiesce("cache wait @", 0)

@@ -243,7 +243,7 @@ func TestShards_NewcomerThatLooksLikeACopyIsAcceptedOrTakesItsValuesAway(t *test
 	s.wantPrice("@:70", 0)
 
 	s.exec("CREATE TABLE @_eu LIKE @_0", "INSERT INTO @_eu VALUES (80, 8)")
-	s.awaitWhy("@", "If it is a shard, run quiesce cache add @.")
+	s.awaitWhy("@", "If it is a shard, run `quiesce cache add @`.")
 	s.quiesce("cache add @", 0)
 	s.await("@")
 	s.wantPrice("@:80", 8)

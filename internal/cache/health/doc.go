@@ -47,5 +47,6 @@
 // # Not here
 //
 // The observations: markers and identities (outbox/failover), tables and triggers (internal/cache/catalog), transactions
-// (internal/cache/repeat), and spot checks (reconcile). Package reconcile also runs the reconciliations.
+// (internal/cache/repeat), and spot checks (reconcile). Package reconcile also runs the reconciliations. Package doubt reads
+// from the state whether keys may be wrong.
 package health

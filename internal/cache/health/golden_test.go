@@ -22,9 +22,10 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-const golden = "testdata/decisions.txt"
-
-var update = flag.Bool("update", false, "rewrite "+golden+" after a change of behaviour that is meant")
+var (
+	golden = flag.String("golden", "testdata/decisions.txt", "the table of the decisions")
+	update = flag.Bool("update", false, "rewrite that table after a change of behaviour that is meant")
+)
 
 // Each story tells what happens to the cache orders. The golden file has the repairs that the leader proposes, and the status.
 func TestDecisions_AreThoseOfTheGoldenTable(t *testing.T) {
@@ -34,14 +35,14 @@ func TestDecisions_AreThoseOfTheGoldenTable(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { got.WriteString(tell(t, s.name, s.happens)) })
 	}
 	if *update {
-		if err := os.WriteFile(golden, []byte(got.String()), 0o644); err != nil {
+		if err := os.WriteFile(*golden, []byte(got.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want := strings.Split(read(t, golden), "\n\n")
+	want := strings.Split(read(t, *golden), "\n\n")
 	told := strings.Split(got.String(), "\n\n")
 	if len(told) != len(want) {
-		t.Fatalf("there are %d stories, and %d in %s; run the test with -update", len(told), len(want), golden)
+		t.Fatalf("there are %d stories, and %d in %s; run the test with -update", len(told), len(want), *golden)
 	}
 	for i := range told {
 		if told[i] != want[i] {
@@ -79,7 +80,7 @@ func TestDecisions_HaveAStoryForEveryReason(t *testing.T) {
 	if len(reasons) == 0 {
 		t.Fatal("found no reason in package api")
 	}
-	table := read(t, golden)
+	table := read(t, *golden)
 	for _, reason := range reasons {
 		if !strings.Contains(table, "("+reason[1]+")") {
 			t.Errorf("no story ends with the reason %s", reason[1])

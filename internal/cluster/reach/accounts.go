@@ -6,7 +6,7 @@ import (
 )
 
 // A node that lacks an account of a source works until it leads. Each report lists the node's accounts, so the leader learns of a
-// difference from the surveys of its own port. Nodes of earlier releases list none, and count as unknown.
+// difference from the surveys of its own port.
 
 // The optional accounts of a source, as the configuration names them.
 const (

@@ -165,7 +165,7 @@ func (t *Task) surveyOwnServers(ctx context.Context, q Question) Survey {
 // a third node that has found the same server.
 func (t *Task) meansSame(survey Survey, published map[nodeServer]string, node string, server Server) bool {
 	theirs := survey[node].Identities[server.String()]
-	if theirs == "" { // it is of an earlier release
+	if theirs == "" { // it has not said which server it means
 		return true
 	}
 	if alike, compared := t.alike.Load(nodeServer{node, server}); compared {

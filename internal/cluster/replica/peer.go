@@ -65,7 +65,7 @@ type joinAnswer struct {
 	ClusterID string `json:"cluster_id"`
 	Voter     bool   `json:"voter"`      // in the committed configuration
 	LastIndex uint64 `json:"last_index"` // of the leader's log
-	Applied   uint64 `json:"applied"`    // by the leader's state machine; 0 from earlier releases
+	Applied   uint64 `json:"applied"`    // by the leader's state machine
 }
 
 type joinRequest struct {

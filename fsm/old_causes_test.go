@@ -1,0 +1,51 @@
+package fsm
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// The nodes of earlier releases compare these texts, and old entries must replay to the same state.
+func TestStoredCauses_StayAsTheyWere(t *testing.T) {
+	t.Parallel()
+	texts := fmt.Sprint(storedCauses, storedRemedies, storedRespelled, CrashCleanExit,
+		[]string{whyCanaryThrough, whyLostAwaited, whyLostReplaced, whyScaledAway, whyNotBack})
+	if got, want := fmt.Sprintf("%.8x", sha256.Sum256([]byte(texts))), "64e3840be231dad2"; got != want {
+		t.Errorf("the stored texts have the digest %s, want %s; only a new cause may change it", got, want)
+	}
+}
+
+func TestCause_HasTheCodeAndDetailOfItsText(t *testing.T) {
+	t.Parallel()
+	for stored, want := range map[Cause]string{
+		"":                                       ": ",
+		"Redis was flushed, or has evicted keys": "flushed: ",
+		"Redis was flushed, or has evicted keys, as someone says":  "described: Redis was flushed, or has evicted keys, as someone says",
+		"a key of another type was not removed: u:7 is not a hash": "other_type: u:7 is not a hash",
+		"the table changed: column a is gone":                      "table_changed: column a is gone",
+	} {
+		if got := fmt.Sprint(stored.Code(), ": ", stored.Detail()); got != want {
+			t.Errorf("%q is read as %q, want %q", stored, got, want)
+		}
+	}
+
+	for code, stored := range storedCauses {
+		if got := stored.Code(); got != code && code != CauseDescribed {
+			t.Errorf("%q has the code %s, want %s", stored, got, code)
+		}
+	}
+}
+
+func TestTableChange_IsReadAgainEvenIfItsRemedyWasCutOff(t *testing.T) {
+	t.Parallel()
+	for remedy := RemedyUnknown; remedy <= RemedyRestore; remedy++ {
+		for _, what := range []string{"column a is gone; the new column is b", strings.Repeat("ä", 100)} {
+			want := TableChange{What: what, Remedy: remedy}
+			if got := TableChangeOf(CauseTableChanged.With(want.Stored()).Detail()); got != want {
+				t.Errorf("got %+v, want %+v", got, want)
+			}
+		}
+	}
+}
