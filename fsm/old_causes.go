@@ -9,48 +9,47 @@ import (
 // The state stores causes as English sentences, because earlier releases show and compare them as they are. This file is the only one that
 // knows those sentences. They are part of the stored format, and must never change. To reword a cause, change package explain.
 
-var storedCauses = map[CauseCode]Cause{
-	CauseFlushed:          "Redis was flushed, or has evicted keys",
-	CauseOutOfMemory:      "Redis has used 90 % of its maxmemory, so the keys of some rows were not added",
-	CauseMemoryFreed:      "Redis has room again for the keys that were left out",
-	CauseSpotted:          "a spot check has found keys that differ from the table",
-	CauseOrphansLeft:      "keys of deleted rows are left in Redis",
-	CauseWrongTriggers:    "its triggers were not in their place for a time",
-	CauseOutboxMissing:    "changes may have been lost with the outbox table",
-	CauseOutboxBack:       "the outbox table was missing for a time",
-	CauseShardFits:        "a shard fits its mapping again, and was not compared meanwhile",
-	CauseShardSpelling:    "the application spells the name of a shard with capital letters, so those keys have missed its changes",
-	CauseReactivated:      "some of its keys were not invalidated after a migration",
-	CauseFill:             "the cache was added or changed",
-	CauseInherited:        "wrong keys were found before its mapping was changed, and were not repaired",
-	CauseOtherShards:      "its mapping now names other shards",
-	CauseFanOutsRevised:   "its mapping was changed before all children of a changed parent were delivered",
-	CauseFanOutsFull:      "more parents have changed than Quiesce can remember until it has looked up their children",
-	CauseRepeatsFull:      "more rows have changed than Quiesce can remember for their second removal",
-	CauseDiscarded:        "dead letters were discarded",
-	CauseRemovalAbandoned: "a removal that did not finish may have deleted some of its keys",
-	CauseRestored:         "the cluster was restored to an earlier state",
-
-	// A detail follows these.
-	CauseOtherType:    "a key of another type was not removed: ",
-	CauseTableChanged: "the table changed: ",
-	CauseDescribed:    "",
+var storedCauses = [...]struct {
+	code CauseCode
+	text Cause // a detail follows it if it ends with a space
+}{
+	{CauseFlushed, "Redis was flushed, or has evicted keys"},
+	{CauseOutOfMemory, "Redis has used 90 % of its maxmemory, so the keys of some rows were not added"},
+	{CauseMemoryFreed, "Redis has room again for the keys that were left out"},
+	{CauseSpotted, "a spot check has found keys that differ from the table"},
+	{CauseOrphansLeft, "keys of deleted rows are left in Redis"},
+	{CauseWrongTriggers, "its triggers were not in their place for a time"},
+	{CauseOutboxMissing, "changes may have been lost with the outbox table"},
+	{CauseOutboxBack, "the outbox table was missing for a time"},
+	{CauseShardFits, "a shard fits its mapping again, and was not compared meanwhile"},
+	{CauseShardSpelling, "the application spells the name of a shard with capital letters, so those keys have missed its changes"},
+	{CauseReactivated, "some of its keys were not invalidated after a migration"},
+	{CauseFill, "the cache was added or changed"},
+	{CauseInherited, "wrong keys were found before its mapping was changed, and were not repaired"},
+	{CauseOtherShards, "its mapping now names other shards"},
+	{CauseFanOutsRevised, "its mapping was changed before all children of a changed parent were delivered"},
+	{CauseFanOutsFull, "more parents have changed than Quiesce can remember until it has looked up their children"},
+	{CauseRepeatsFull, "more rows have changed than Quiesce can remember for their second removal"},
+	{CauseDiscarded, "dead letters were discarded"},
+	{CauseRemovalAbandoned, "a removal that did not finish may have deleted some of its keys"},
+	{CauseRestored, "the cluster was restored to an earlier state"},
+	{CauseOtherType, "a key of another type was not removed: "},
+	{CauseTableChanged, "the table changed: "},
 }
 
-var codesOfCauses = func() map[Cause]CauseCode {
-	codes := map[Cause]CauseCode{}
-	for code, stored := range storedCauses {
-		codes[stored] = code
-	}
-	return codes
-}()
-
 // Cause returns the stored form of a cause that has no detail.
-func (code CauseCode) Cause() Cause { return storedCauses[code] }
+func (code CauseCode) Cause() Cause {
+	for _, stored := range &storedCauses {
+		if stored.code == code {
+			return stored.text
+		}
+	}
+	return "" // a described cause has only its detail
+}
 
 // With returns the stored form of a cause with its detail, which is cut off if it is too long.
 func (code CauseCode) With(detail string) Cause {
-	return Cause(text.Clip(string(storedCauses[code])+detail, ErrorBytesMax))
+	return Cause(text.Clip(string(code.Cause())+detail, ErrorBytesMax))
 }
 
 // Code returns the kind of a cause, or "" if there is no cause.
@@ -58,13 +57,11 @@ func (c Cause) Code() CauseCode {
 	if c == "" {
 		return ""
 	}
-	if code, isKnown := codesOfCauses[c]; isKnown {
-		return code
-	}
 
-	for _, code := range [...]CauseCode{CauseOtherType, CauseTableChanged} {
-		if strings.HasPrefix(string(c), string(code.Cause())) {
-			return code
+	for _, stored := range &storedCauses {
+		hasDetail := strings.HasSuffix(string(stored.text), " ") && strings.HasPrefix(string(c), string(stored.text))
+		if c == stored.text || hasDetail {
+			return stored.code
 		}
 	}
 	return CauseDescribed

@@ -12,7 +12,7 @@ func TestStoredCauses_StayAsTheyWere(t *testing.T) {
 	t.Parallel()
 	texts := fmt.Sprint(storedCauses, storedRemedies, storedRespelled, CrashCleanExit,
 		[]string{whyCanaryThrough, whyLostAwaited, whyLostReplaced, whyScaledAway, whyNotBack})
-	if got, want := fmt.Sprintf("%.8x", sha256.Sum256([]byte(texts))), "64e3840be231dad2"; got != want {
+	if got, want := fmt.Sprintf("%.8x", sha256.Sum256([]byte(texts))), "34c46cb4fa8dd700"; got != want {
 		t.Errorf("the stored texts have the digest %s, want %s; only a new cause may change it", got, want)
 	}
 }
@@ -31,9 +31,9 @@ func TestCause_HasTheCodeAndDetailOfItsText(t *testing.T) {
 		}
 	}
 
-	for code, stored := range storedCauses {
-		if got := stored.Code(); got != code && code != CauseDescribed {
-			t.Errorf("%q has the code %s, want %s", stored, got, code)
+	for _, stored := range storedCauses {
+		if got := stored.code.Cause().Code(); got != stored.code {
+			t.Errorf("%q has the code %s, want %s", stored.text, got, stored.code)
 		}
 	}
 }
