@@ -70,23 +70,31 @@ func (c Cause) Code() CauseCode {
 // Detail returns what was passed to [CauseCode.With].
 func (c Cause) Detail() string { return strings.TrimPrefix(string(c), string(c.Code().Cause())) }
 
-// storedRemedies has what follows a [TableChange]. A stored text may be cut off, so only the beginning is needed to recognize it.
-var storedRemedies = [...]struct{ beginning, rest string }{
-	RemedyConfirm: {"; apply the mapping again", " if its readers can take that, or change the table back"},
-	RemedyRevise:  {"; change the table back", ", or apply a mapping that fits it"},
-	RemedyRestore: {" is gone, or the source's", " account may not see it; bring it back, or apply a mapping that names another table"},
+// storedRemedies has what follows a [TableChange].
+var storedRemedies = [...]string{
+	RemedyConfirm: "; apply the mapping again if its readers can take that, or change the table back",
+	RemedyRevise:  "; change the table back, or apply a mapping that fits it",
+	RemedyRestore: " is gone, or the source's account may not see it; bring it back, or apply a mapping that names another table",
 }
 
 // Stored returns a change as [Misfit].Why and the detail of [CauseTableChanged] have it.
-func (c TableChange) Stored() string {
-	return c.What + storedRemedies[c.Remedy].beginning + storedRemedies[c.Remedy].rest
-}
+func (c TableChange) Stored() string { return c.What + storedRemedies[c.Remedy] }
 
-// TableChangeOf reverses [TableChange.Stored].
+// TableChangeOf reverses [TableChange.Stored]. The text may have been cut off, so any beginning of a remedy counts at its end.
 func TableChangeOf(stored string) TableChange {
-	for remedy := RemedyConfirm; remedy <= RemedyRestore; remedy++ {
-		if what, _, found := strings.Cut(stored, storedRemedies[remedy].beginning); found {
-			return TableChange{What: what, Remedy: remedy}
+	for at := range len(stored) {
+		what, end := stored[:at], stored[at:]
+		switch {
+		case strings.HasPrefix(storedRemedies[RemedyConfirm], end):
+			return TableChange{What: what, Remedy: RemedyConfirm}
+		case strings.HasPrefix(storedRemedies[RemedyRevise], end):
+			return TableChange{What: what, Remedy: RemedyRevise}
+		}
+
+		// A column that is gone has the same words at first.
+		namesTable := strings.HasPrefix(end, " is gone") && !strings.HasPrefix(what, "column ")
+		if namesTable && strings.HasPrefix(storedRemedies[RemedyRestore], end) {
+			return TableChange{What: what, Remedy: RemedyRestore}
 		}
 	}
 	return TableChange{What: stored}

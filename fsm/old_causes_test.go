@@ -12,7 +12,7 @@ func TestStoredCauses_StayAsTheyWere(t *testing.T) {
 	t.Parallel()
 	texts := fmt.Sprint(storedCauses, storedRemedies, storedRespelled, CrashCleanExit,
 		[]string{whyCanaryThrough, whyLostAwaited, whyLostReplaced, whyScaledAway, whyNotBack})
-	if got, want := fmt.Sprintf("%.8x", sha256.Sum256([]byte(texts))), "34c46cb4fa8dd700"; got != want {
+	if got, want := fmt.Sprintf("%.8x", sha256.Sum256([]byte(texts))), "cdfd9b76811e37f7"; got != want {
 		t.Errorf("the stored texts have the digest %s, want %s; only a new cause may change it", got, want)
 	}
 }
@@ -45,6 +45,19 @@ func TestTableChange_IsReadAgainEvenIfItsRemedyWasCutOff(t *testing.T) {
 			want := TableChange{What: what, Remedy: remedy}
 			if got := TableChangeOf(CauseTableChanged.With(want.Stored()).Detail()); got != want {
 				t.Errorf("got %+v, want %+v", got, want)
+			}
+		}
+	}
+}
+
+func TestTableChange_OfAColumnIsNeverThatOfItsTable(t *testing.T) {
+	t.Parallel()
+	const what = "column a is gone, or the source's account may not see it"
+	for _, remedy := range []Remedy{RemedyConfirm, RemedyRevise} {
+		stored := TableChange{What: what, Remedy: remedy}.Stored()
+		for length := range len(stored) {
+			if got := TableChangeOf(stored[:length]); got.Remedy == RemedyRestore || got.What != what[:min(length, len(what))] {
+				t.Fatalf("%q is read as %+v", stored[:length], got)
 			}
 		}
 	}
