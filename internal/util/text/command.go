@@ -11,7 +11,7 @@ func Command(line string) string { return "`" + line + "`" }
 var (
 	// An argument may have a backtick between single quotes.
 	markedCommand = regexp.MustCompile("`(quiesce(?:-node)? (?:'[^']*'|\\\\'|[^`'])+)`")
-	finalCommand  = regexp.MustCompile(`(?s)(?:^|: )((?:quiesce(?:-node)?|mysql|ACL|GRANT|SELECT|SET|SHOW) .+)$`)
+	finalCommand  = regexp.MustCompile(`(?s)(?:^|: )((?:quiesce(?:-node)?|mysql|ACL|GRANT|SHOW) .+)$`)
 )
 
 // Phrase is a part of a sentence.

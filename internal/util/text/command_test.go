@@ -30,10 +30,11 @@ func TestPhrases_MarkOnlyWhatStandsBetweenBackticks(t *testing.T) {
 func TestFinalCommand_RunsToTheEndOfTheText(t *testing.T) {
 	t.Parallel()
 	for next, want := range map[string]string{
-		"quiesce rollout resume 7":                            "quiesce rollout resume 7",
-		"To end it: quiesce lock release 'a: quiesce b'":      "quiesce lock release 'a: quiesce b'",
-		"as an administrator, run: GRANT ALL ON `a`.* TO 'q'": "GRANT ALL ON `a`.* TO 'q'",
-		"Look at the log: `quiesce why` shows no more.":       "",
+		"quiesce rollout resume 7":                               "quiesce rollout resume 7",
+		"To end it: quiesce lock release 'a: quiesce b'":         "quiesce lock release 'a: quiesce b'",
+		"as an administrator, run: GRANT ALL ON `a`.* TO 'q'":    "GRANT ALL ON `a`.* TO 'q'",
+		"SET GLOBAL a = 1; and write a=1 into the configuration": "",
+		"Look at the log: `quiesce why` shows no more.":          "",
 	} {
 		if words, got := FinalCommand(next); got != want || words+got != next {
 			t.Errorf("%q has the words %q and the command %q, want the command %q", next, words, got, want)
