@@ -41,7 +41,7 @@ func TestCause_HasTheCodeAndDetailOfItsText(t *testing.T) {
 func TestTableChange_IsReadAgainEvenIfItsRemedyWasCutOff(t *testing.T) {
 	t.Parallel()
 	for remedy := RemedyUnknown; remedy <= RemedyRestore; remedy++ {
-		for _, what := range []string{"column a is gone; the new column is b", strings.Repeat("ä", 100)} {
+		for _, what := range []string{"a; b", strings.Repeat("ä", 100)} {
 			want := TableChange{What: what, Remedy: remedy}
 			if got := TableChangeOf(CauseTableChanged.With(want.Stored()).Detail()); got != want {
 				t.Errorf("got %+v, want %+v", got, want)
