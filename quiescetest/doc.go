@@ -24,7 +24,7 @@
 //	    logged before it is acknowledged.
 //	Q3  A request that a fault answers has changed nothing, unless the fault serves it first, as CutNext and HideNext
 //	    do.
-//	Q4  The API answers as real nodes do: a test compares both (cluster_test/conformance_test.go).
+//	Q4  The API answers as real nodes do: a test compares both (cluster_test/clients/conformance).
 //
 // # Ownership
 //

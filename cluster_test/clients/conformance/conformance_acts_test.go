@@ -1,4 +1,4 @@
-package cluster_test
+package conformance
 
 func handOff(from, to, want string) exchange {
 	return post(lockPath("handoff"), `{"session":"{`+from+`}","name":"{story}"`+to+`}`, want)
