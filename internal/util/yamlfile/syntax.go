@@ -86,7 +86,8 @@ var (
 func (d *decoding) explain(lines []string) {
 	complaint := syntaxError(lines)
 	isTooDeep := strings.Contains(complaint, "max depth")
-	if !isTooDeep && d.explainQuotes(lines) {
+	commentLacksSpace := strings.Contains(complaint, "comment without preceding")
+	if !isTooDeep && !commentLacksSpace && d.explainQuotes(lines) {
 		return
 	}
 
@@ -99,6 +100,8 @@ func (d *decoding) explain(lines []string) {
 	switch {
 	case isTooDeep:
 		advice = "lists or objects are nested too deeply"
+	case commentLacksSpace:
+		advice = "write a space before the #"
 	case pasted >= 0 && strings.Contains(lines[pasted], "\u00a0"):
 		at, advice = pasted, "write a plain space after the colon, not a no-break space"
 	case pasted >= 0:
