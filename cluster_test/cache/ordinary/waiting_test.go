@@ -157,7 +157,7 @@ func TestCascade_WithoutALeaderDeletesOnlyWhatTheLogProves(t *testing.T) {
 	w.awaitCurrent("copies")
 
 	// The application adds a field to each value, which a draft alone would not excuse.
-	w.redis.Do("SET", "replies:2", `{"id":2,"author_id":2,"url":"/2"}`)
+	w.redis.Do("SET", "replies:2", `{"id":2,"author_id":2,"url":"/2"}`, "EX", 600)
 	w.redis.Do("SET", "replies:6", `{"id":6,"author_id":6,"url":"/6"}`)
 
 	// The second restart comes before the repair, which waits for slow readers.
@@ -173,6 +173,10 @@ func TestCascade_WithoutALeaderDeletesOnlyWhatTheLogProves(t *testing.T) {
 	drafts := []string{w.storeReply(901, 3), w.storeReply(902, 5), w.storeReply(903, 0), "replies:904", "replies:905", "copies:905"}
 	w.redis.Do("SET", "replies:904", `{"author_id":4,"step":2}`)
 	w.redis.Do("MSET", "replies:905", `{"id":905,"author_id":4,"unsaved":"text"}`, "copies:905", `{"id":905,"author_id":4,"unsaved":"text"}`)
+	w.redis.Do("EXPIRE", "replies:904", 600)
+	w.redis.Do("EXPIRE", "replies:905", 600)
+	drafts = append(drafts, w.storeReply(906, 4))
+	w.redis.Do("PERSIST", "replies:906") // it has the form of a row, but a cached copy would expire
 	proven := w.storeReply(4, 4)
 	w.withoutNodes(func() {
 		w.exec("DELETE FROM authors WHERE id = 4")

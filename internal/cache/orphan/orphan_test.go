@@ -159,6 +159,10 @@ func TestDeletedParents_ProveOnlyTheRowsThatReferToThem(t *testing.T) {
 	}
 
 	row := mapping.Actual{Type: mapping.TypeString, Value: []byte(`{"id":7,"name":"ann","city":"Oslo"}`)}
+	permanent := mapping.Actual{Type: mapping.TypeString, Value: []byte(`{"id":7,"name":"bob","City":"Rome"}`), TTLMillis: mapping.NoExpiry}
+	if parents.Prove("u:7", permanent) {
+		t.Error("a value without an expiry has proved a deletion")
+	}
 	if NewDeletedParents(adopted(t, "u:{id}", ""), lines, isOfRows).Prove("u:7", row) {
 		t.Error("a value that is not compared has proved a deletion")
 	}

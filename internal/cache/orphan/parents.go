@@ -62,13 +62,15 @@ func (d DeletedParents) Prove(key string, value mapping.Actual) bool {
 		return false
 	}
 
-	// A draft can have the fields of a row too. Any further content that cached rows lack may exist only in Redis.
+	// A draft can have the fields of a row too. Any further content that cached rows lack may exist only in Redis, and so may a value that
+	// never expires.
 	row, others := d.examiner.RowIn(key, value)
 	hasFormOfRows := !slices.ContainsFunc(others, func(member string) bool { return member == forms.UnnamedMember || !d.isOfRows(member) })
+	isCachedRow := hasFormOfRows && value.TTLMillis != mapping.NoExpiry
 	if d.mapping.NeedsRow() {
-		hasFormOfRows = forms.IsOwn(d.mapping, key, value)
+		isCachedRow = forms.IsOwn(d.mapping, key, value)
 	}
-	if !hasFormOfRows {
+	if !isCachedRow {
 		return false
 	}
 
