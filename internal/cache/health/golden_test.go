@@ -516,6 +516,10 @@ var stories = []struct {
 	}},
 	{"somebody's reconciliation runs", func(s *story) { s.start(rewrite); s.need("flushed") }},
 	{"a scheduled reconciliation runs", func(s *story) { s.startScheduled(); s.need("flushed") }},
+	{"the table changes while somebody's reconciliation is paused", func(s *story) {
+		s.do(fsm.PauseReconciliation{ID: s.start(rewrite)})
+		s.changeTable("column price is gone")
+	}},
 	{"a scheduled reconciliation is paused", func(s *story) { s.do(fsm.PauseReconciliation{ID: s.startScheduled()}); s.need("flushed") }},
 	{"the repair has failed", func(s *story) {
 		s.need("flushed")

@@ -125,6 +125,9 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 		return Repair{}
 	case running && p.IsAutomatic(): // its end shows whether the next one must wait
 		return Repair{}
+	case f.Mapping.Changed != "" && unfinished && !running:
+		// It cannot go on, and would hold up the backfill of the keys that are invalidated until the table fits again.
+		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
 	case f.Mapping.Changed != "": // a reconciliation would fail at once
 		return Repair{}
 	case f.State.Crowded(f.Mapping.Name): // its repairs would find no room, and further changes may be left out
