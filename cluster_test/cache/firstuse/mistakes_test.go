@@ -90,7 +90,7 @@ func TestMistakes_InTheConfigurationAreNamedByEveryCommand(t *testing.T) {
 		{"quiesce source ls", 0, "MySQL refuses the user name or the password in sources.password.dsn"},
 		{"quiesce target ls", 0, "Redis needs a password; add it to targets.open"},
 		{"quiesce why cluster", 0, "n1 cannot reach the source password"},
-		{add("port", "cache"), 69, "n1.yaml tries the settings of node n1"},
+		{add("port", "cache"), 69, "n1.yaml` tries the settings of node n1"},
 		{"quiesce why orders", 1, "for a cache, run quiesce why cache/orders"},
 		{`quiesce-node check "$CONFIG"`, 1, "in sources.password.dsn; correct them there, or in the password file that it names. " +
 			"If they are correct, check that the account may log in from this host, and that no anonymous account takes precedence " +

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -59,6 +60,9 @@ func TestSecrets_AppearOnlyWhereTheirKeyWasAskedFor(t *testing.T) {
 	s.Must(t, `quiesce-node init --yes --mysql "$M" --redis "$R" --port `+freePort(t))
 	s.withEnv("quiesce-node")
 	s.Must(t, `printf 'log_level: debug\nwebhooks: [{url: "%s", lag: 1s}]\n' "$1" >> quiesce-node/node.yaml`, s.recordWebhooks("notices"))
+
+	// A spot check would repair the planted keys, or ask about them, before the command that is meant to find them.
+	s.Must(t, `echo 'reconcile: {spot_checks_per_second: 0}' >> quiesce-node/node.yaml`)
 	node := s.start("quiesce-node --config quiesce-node/node.yaml", "ready=true")
 
 	s.surveyAndAdopt()
@@ -75,8 +79,20 @@ func TestSecrets_AppearOnlyWhereTheirKeyWasAskedFor(t *testing.T) {
 	s.run("quiesce cache rm sessions --keys --yes; quiesce cleanup ls -o json; quiesce audit -o json", "sessions")
 	s.hideKeysWithPlainNames()
 	s.showHarmlessTwins()
+	s.searchSpotCheck(node)
 	s.run("cat notices", "dead_letter", "awaiting_approval")
 	s.search("the node's log", node.Output())
+}
+
+// searchSpotCheck turns the spot checks on, and lets one find a wrong key that is secret.
+func (s searcher) searchSpotCheck(node *harness.Process) {
+	s.run("quiesce cache add resets --overwrite --no-schedule")
+	s.Must(s.t, "sed -i /spot_checks_per_second/d quiesce-node/node.yaml")
+	must(s.t, node.Signal(syscall.SIGHUP))
+
+	s.redis.Do("SET", "resets:plum", `{"token":"plum","email":"a@b.c","tries":2}`)
+	s.await("quiesce cache status resets", 0, "a spot check has found")
+	s.run("quiesce cache status resets; quiesce cache status resets -o json; quiesce why", "resets:{token}")
 }
 
 // hideKeysWithPlainNames has secret keys in which no word suggests a secret, so only their columns can hide them.
@@ -177,6 +193,7 @@ func (s searcher) planAndAdd() {
 
 // damageKeys causes dead letters, a row without a key, differences and questions.
 func (s searcher) damageKeys() {
+	s.want("quiesce cache wait sms_codes", 0) // the leader may still be repairing it
 	s.redis.Do("MSET", "sessions:plum2", `{"id":"plum2","visits":7}`, "sessions:plum3", `{"id":"plum3","visits":7}`,
 		"sessions:plum9", `{"id":"plum9","visits":7}`, "sms:1", `{"id":1,"code":"plum2"}`, "users:1", `{"id":1,"name":"Al","password":"plum"}`)
 	s.run("quiesce reconciliation run sms_codes", "***")
@@ -193,7 +210,6 @@ func (s searcher) damageKeys() {
 	}
 	s.exec("UPDATE shop.sessions SET visits = 2; UPDATE shop.countries SET value = 'pears'")
 	s.await("quiesce outbox dead ls", 0, "sessions", "pear1")
-	s.await("quiesce cache status sessions", 0, "Row [hidden]") // a spot check may have begun a repair, which the status shows first
 	s.run("quiesce cache status sessions", "Row [hidden]")
 	s.run("quiesce cache status countries", "Row pear1")
 	s.searchCursor("/v1/outbox/dead")

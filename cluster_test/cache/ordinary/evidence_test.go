@@ -130,7 +130,7 @@ func TestMigration_ThatRespellsAKeyIsConfirmedAsTheStatusAdvises(t *testing.T) {
 
 	w.exec("ALTER TABLE pages MODIFY slug VARBINARY(60)")
 	const advice, warning = "quiesce cache add pages --confirm-key-form", "you confirm that your application uses the new form"
-	if status := w.awaitReason("pages", api.CacheTableChanged); !strings.Contains(status.Why, "run "+advice+".") {
+	if status := w.awaitReason("pages", api.CacheTableChanged); !strings.Contains(status.Why, "run `"+advice+"`.") {
 		t.Fatalf("got the status %q, want one that advises %s", status.Why, advice)
 	}
 	w.operator.Run(t, "quiesce cache adopt pages --key 'page_by_id:{id}' --dry-run").Want(t, 0, advice)
