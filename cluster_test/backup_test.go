@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"net/http"
 	"sync"
 	"testing"
 	"time"
@@ -40,7 +39,7 @@ func TestBackup_RestoreOfAnOldBackupIssuesNoTokenTwice(t *testing.T) {
 		more()
 		late := openSession(c, longSession)
 		seen := tokens.highest()
-		restored := restore(t, c, c.Follower(), old)
+		restored := c.MustRestore(t, c.Follower(), old)
 		if restored.Token <= seen {
 			t.Errorf("the restore went to token %d, %d had been seen", restored.Token, seen)
 		}
@@ -91,7 +90,7 @@ func TestBackup_RestoreBringsBackLocksForAsLongAsTheirSessionsLive(t *testing.T)
 	acquire(c, live.session, "later")
 
 	begun := time.Now()
-	restore(t, c, c.Follower(), backup)
+	c.MustRestore(t, c.Follower(), backup)
 	late, done := harness.Lateness(t), time.Now()
 	if held := locksUnder(c, ""); held["held"].Name == "" || held["later"].HoldersTotal != 0 {
 		t.Errorf("restored: %+v", held)
@@ -133,23 +132,6 @@ func TestBackup_DamagedOneIsRefusedWhole(t *testing.T) {
 	}
 }
 
-func restore(t *testing.T, c *harness.Cluster, through *harness.Node, backup []byte) api.Restored {
-	t.Helper()
-	answer, err := c.Restore(through, backup, "reason=test")
-	for tries := 0; tries < 10 && err == nil && answer.Problem().Code == api.CodeNotApplied; tries++ { // an election
-		time.Sleep(time.Second)
-		answer, err = c.Restore(through, backup, "reason=test")
-	}
-	var out api.Restored
-	if err == nil {
-		err = answer.Into(&out)
-	}
-	if err != nil || answer.Status != http.StatusOK {
-		t.Fatalf("restore through %s: %v", through.ID, err)
-	}
-	return out
-}
-
 func TestBackup_OperatorEndsTheDelayOfALockAfterARestore(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
@@ -157,7 +139,7 @@ func TestBackup_OperatorEndsTheDelayOfALockAfterARestore(t *testing.T) {
 	shell, backup := c.Shell(), c.Backup(c.Nodes[0])
 	job := shell.Start(t, "quiesce lock run billing --ttl 10m -- bash -c 'echo working; until [[ -e done ]]; do sleep 0.1; done'")
 	job.AwaitOutput(t, "working")
-	restore(t, c, c.Nodes[0], backup)
+	c.MustRestore(t, c.Nodes[0], backup)
 	shell.Write(t, "done", "")
 	job.Wait(t, harness.ReadyWithin)
 

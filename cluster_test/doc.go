@@ -31,9 +31,9 @@
 //	a rollout                                 TestShutdown_RollingRestartOfEverythingIsUnnoticed
 //	quiesce lock run                          TestCLI_LockRunIsTheCommandUnderTheLock
 //
-// The other files are named after what they test, such as term_test.go for nodes that leave, and shutdown_*_test.go for instances
-// that are stopped in each phase of their drain. The rules for imports are in layers_test.go, and those for the replicated state
-// machine in deterministic_test.go.
+// The other files here test further sides of the same promises, such as term_test.go for nodes that leave. The tests of rollouts and
+// drains are in restart/instances, and those of the command line in clients/commandline. The rules for imports are in layers_test.go,
+// and those for the replicated state machine in deterministic_test.go.
 //
 // # Invariants
 //

@@ -19,7 +19,7 @@ const module = "github.com/quiescehq/quiesce/"
 
 // layers has the groups of packages from the top down. A package imports only from its own group, and from the rows below it.
 var layers = [][]string{
-	{"cluster_test", "cluster_test/demo", "cluster_test/releases"},
+	{"cluster_test", "cluster_test/demo", "cluster_test/manual", "cluster_test/releases"},
 	{"cluster_test/cache", "cluster_test/cluster", "cluster_test/restart", "cluster_test/clients", "cluster_test/deploy", "cluster_test/run"},
 	{"cluster_test/kit"},
 

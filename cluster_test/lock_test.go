@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -67,7 +66,7 @@ func TestLock_TicketKeepsItsPlaceWhenTheLeaderIsKilled(t *testing.T) {
 	const name = "ticket"
 	holder, first, second := openSession(c, longSession), openSession(c, longSession), openSession(c, longSession)
 	token := acquire(c, holder, name)
-	firstTicket, secondTicket := ticket(t, c, first, name), ticket(t, c, second, name)
+	firstTicket, secondTicket := c.Ticket(t, first, name), c.Ticket(t, second, name)
 	leader := c.Leader()
 	parked := reattach(t, c, c.Others(leader)[0], secondTicket)
 	leader.Kill()
@@ -159,23 +158,6 @@ func attach(c *harness.Cluster, ticket uint64) int {
 		return http.StatusAccepted
 	}
 	return http.StatusOK
-}
-
-// ticket takes a place in a queue and does not wait for the grant: an operation of a batch never waits.
-func ticket(t *testing.T, c *harness.Cluster, session, name string) uint64 {
-	t.Helper()
-	ask, err := json.Marshal(api.AcquireLocks{Session: session, Locks: []api.LockWanted{{Name: name}}, WaitMs: uint64(lockWait.Milliseconds())})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var answer api.BatchAnswer
-	c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/batch", Key: "ticket-" + session,
-		Body: api.Batch{Ops: []api.BatchOp{{Op: api.OpAcquire, Body: ask}}}}, &answer)
-	var got api.Acquired
-	if err := json.Unmarshal(answer.Results[0].Body, &got); err != nil || got.Ticket == 0 {
-		t.Fatalf("no ticket: %+v, %v", answer.Results[0], err)
-	}
-	return got.Ticket
 }
 
 func awaitQueue(c *harness.Cluster, name string, sessions ...string) {

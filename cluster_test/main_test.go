@@ -1,12 +1,14 @@
 package cluster_test
 
 import (
+	"errors"
 	"os"
-	"syscall"
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
+
+var errOther = errors.New("it is not as it should be")
 
 // TestMain runs the tests. If a test has started this binary as another process, it runs the work of that process
 // instead.
@@ -14,19 +16,7 @@ func TestMain(m *testing.M) {
 	if holding := os.Getenv(envHolder); holding != "" {
 		os.Exit(playHolder(holding))
 	}
-	if errno := os.Getenv(envDenied); errno != "" {
-		os.Exit(playDenied(errno))
-	}
-	if fault := os.Getenv(envRelease); fault != "" {
-		os.Exit(playRelease(fault))
-	}
 	harness.Isolate()
 	harness.LetChildrenReceiveSignals()
 	os.Exit(harness.Main(m))
 }
-
-// envDenied makes this test binary start another program, for which the system refuses to reserve disk space. Its value
-// is the errno.
-const envDenied = "QUIESCE_TEST_DENIED"
-
-const termSignal = syscall.SIGTERM

@@ -28,8 +28,7 @@ func mainJob(t *testing.T, way string) {
 	w.exec("INSERT INTO items VALUES (1, 'one', 0)")
 	w.exec(services.MarkerTable)
 	c := harness.Start(t, harness.Options{MySQL: place.MySQLDSN, Outbox: place.MySQLDSN, Binlog: place.MySQLDSN, Redis: place.RedisAddr})
-	q := newCLI(t, c)
-	q.must(t, 0, "--timeout", "1m", "cache", "add", "items", "--columns", "id,n", "--way", way, "--mysql", place.MySQLDSN)
+	c.Command(t, 0, "--timeout", "1m", "cache", "add", "items", "--columns", "id,n", "--way", way, "--mysql", place.MySQLDSN)
 	var holder api.Session
 	c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/sessions", Body: map[string]int{"ttl_ms": 600_000}}, &holder)
 	c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/locks/acquire",
@@ -50,12 +49,12 @@ func mainJob(t *testing.T, way string) {
 			}
 			return nil
 		})
-		q.must(t, 75, "--timeout", "1m", "lock", "run", "billing", "--wait", "0", "--", "true")
+		c.Command(t, 75, "--timeout", "1m", "lock", "run", "billing", "--wait", "0", "--", "true")
 		leader.Start()
 		c.AwaitWhole()
 	}
 	c.Must(harness.Request{Method: http.MethodDelete, Path: "/v1/sessions/" + holder.ID}, nil)
-	if out := q.must(t, 0, "lock", "run", "billing", "--", "echo", "billed"); !strings.Contains(out, "billed") {
+	if out := c.Command(t, 0, "lock", "run", "billing", "--", "echo", "billed"); !strings.Contains(out, "billed") {
 		t.Errorf("the job printed %q", out)
 	}
 	c.AwaitSameState()

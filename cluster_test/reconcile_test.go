@@ -274,8 +274,7 @@ func TestReconcile_NoFalseAlarms(t *testing.T) {
 	t.Parallel()
 	servers := ownPlace(t)
 	w := newOwned(t, harness.Options{MySQL: servers.MySQLDSN, Outbox: servers.MySQLDSN, Redis: servers.RedisAddr}, servers, 2_000)
-	q := newCLI(t, w.c)
-	printed, _, _ := strings.Cut(q.must(t, 0, "source", "tables"), "\n-- ")
+	printed, _, _ := strings.Cut(w.c.Command(t, 0, "source", "tables"), "\n-- ")
 	for statement := range strings.SplitSeq(printed, ";\n") {
 		if strings.TrimSpace(statement) != "" {
 			w.exec(statement)

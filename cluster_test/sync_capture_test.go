@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/kit/checks"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/cluster_test/kit/oracle"
 	"github.com/quiescehq/quiesce/cluster_test/kit/services"
@@ -155,12 +156,11 @@ func TestCapture_TimelineSaysThatAChangeMayStillBeInTheLog(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := startCaptured(t, 0)
-	q := newCLI(t, w.c)
-	q.must(t, 0, "reconciliation", "run", "stock", "--repair")
-	wantPart(t, q.must(t, 0, "key", "timeline", "stock", "0"), "changes arrive by way binlog")
-	q.must(t, 0, "outbox", "pause", "--source", "main", "--reason", "test")
+	w.c.Command(t, 0, "reconciliation", "run", "stock", "--repair")
+	checks.WantPart(t, w.c.Command(t, 0, "key", "timeline", "stock", "0"), "changes arrive by way binlog")
+	w.c.Command(t, 0, "outbox", "pause", "--source", "main", "--reason", "test")
 	w.exec("INSERT INTO stock VALUES (7, 0)")
 	w.c.Await("the timeline to say what holds the change up", func() error {
-		return lacksPart(q.must(t, 0, "key", "timeline", "stock", "7"), "quiesce outbox resume")
+		return checks.LacksPart(w.c.Command(t, 0, "key", "timeline", "stock", "7"), "quiesce outbox resume")
 	})
 }

@@ -21,20 +21,19 @@ import (
 const duplicateKey = 1062
 
 // startOutbox starts a cluster whose nodes relay outbox tables, and creates the tables that quiesce source tables prints.
-func startOutbox(t *testing.T) (*table, *cli) {
+func startOutbox(t *testing.T) *table {
 	t.Helper()
 	servers := services.Require(t)
 	w := newTable(t, servers.MySQLDSN, servers.RedisAddr, servers.Prefix)
 	c := harness.Start(t, harness.Options{MySQL: servers.MySQLDSN, Outbox: servers.MySQLDSN, Redis: servers.RedisAddr})
-	q := newCLI(t, c)
-	printed, _, _ := strings.Cut(q.must(t, 0, "source", "tables"), "\n-- ")
+	printed, _, _ := strings.Cut(c.Command(t, 0, "source", "tables"), "\n-- ")
 	for statement := range strings.SplitSeq(printed, ";\n") {
 		if strings.TrimSpace(statement) != "" {
 			w.exec(statement)
 		}
 	}
 	w.declare(c)
-	return w, q
+	return w
 }
 
 // change runs statements in one transaction, and commits it or rolls it back.
@@ -64,7 +63,7 @@ func told(id int64) string {
 func TestSync_OutboxRowsReachTheCacheThoughTheLeaderIsKilled(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	w, _ := startOutbox(t)
+	w := startOutbox(t)
 	for id := range int64(rowsMax) {
 		w.change(true, fmt.Sprintf("INSERT INTO items VALUES (%d, 'first', %d)", id, id), told(id))
 		if id == rowsMax/3 {
@@ -127,9 +126,9 @@ func (w *table) awaitRelayed(left int) {
 func TestSync_TriggersTellEveryChange(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	w, q := startOutbox(t)
+	w := startOutbox(t)
 	for _, name := range []string{mappingJSON, mappingHash} {
-		q.must(t, 0, "source", "triggers", name, "--apply", "--mysql", w.dsn)
+		w.c.Command(t, 0, "source", "triggers", name, "--apply", "--mysql", w.dsn)
 	}
 	var rows []string
 	for id := range rowsMax {
@@ -152,7 +151,7 @@ func TestSync_TriggersTellEveryChange(t *testing.T) {
 func TestSync_PreparedEventsAreFoundOutByTheNextLeader(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	w, _ := startOutbox(t)
+	w := startOutbox(t)
 	for id := range int64(4) {
 		w.exec("INSERT INTO items VALUES (?, 'first', ?)", id, id)
 	}
@@ -227,23 +226,24 @@ func (w *table) awaitPrepared(want int) {
 func TestSync_LostInstancesPreparedEventsAreResolved(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	w, _ := startOutbox(t)
+	w := startOutbox(t)
 	w.exec("INSERT INTO items VALUES (0, 'first', 0)")
-	a, err := enter(w.c, "preparing", "one", 15*time.Second) // long enough to commit, even on a busy machine
-	if err != nil {
-		t.Fatal(err)
-	}
+	var a api.Registered
+	w.c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/instances",
+		Body: api.RegisterInstance{Service: "preparing", Name: "one", LeaseTTLMs: 15_000}}, &a) // long enough to commit, even on a busy machine
+	w.c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/instances/" + a.ID + "/ready", Body: api.Incarnation{Incarnation: a.Incarnation}}, nil)
 	var prepared api.Prepared
 	w.c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/outbox/prepare",
 		Body: api.PrepareEvents{Events: events(0).Events, TTLMs: uint64(time.Hour.Milliseconds()), Instance: a.ID}}, &prepared)
 	w.change(true, fmt.Sprintf("INSERT INTO quiesce_fence (id) VALUES ('%s')", prepared.Fence.ID), "UPDATE items SET name = 'last words' WHERE id = 0")
-	b := watchInstances(t, w.c)
-	lost, err := b.awaitOne(a.ID, "reaped to the end", settleMax, func(v api.Instance) bool {
-		return len(v.Reaping) > 0 && v.Reaping[len(v.Reaping)-1].Step == "done"
+	var lost api.Instance
+	harness.Eventually(t, settleMax, "the reaping to end", func() error {
+		w.c.Must(harness.Request{Method: http.MethodGet, Path: "/v1/instances/" + a.ID}, &lost)
+		if len(lost.Reaping) == 0 || lost.Reaping[len(lost.Reaping)-1].Step != "done" {
+			return fmt.Errorf("%w: %+v", errOther, lost.Reaping)
+		}
+		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	resolved := false
 	for _, s := range lost.Reaping {
 		resolved = resolved || s.Step == "prepared" && strings.Contains(s.Detail, "are over")

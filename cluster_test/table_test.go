@@ -51,7 +51,7 @@ func newTable(t *testing.T, dsn, redisAddr, prefix string) *table {
 	w := &table{t: t, db: db, cache: redis.NewClient(&redis.Options{Addr: redisAddr}), prefix: prefix, dsn: dsn}
 	t.Cleanup(func() { _ = db.Close(); _ = w.cache.Close() })
 	w.exec("DROP TABLE IF EXISTS items")
-	w.exec("CREATE TABLE items (id BIGINT PRIMARY KEY, name VARCHAR(64) NOT NULL, n INT NOT NULL) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4")
+	w.exec(services.ItemsTable)
 	return w
 }
 

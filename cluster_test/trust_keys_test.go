@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/token"
+	"github.com/quiescehq/quiesce/cluster_test/kit/checks"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/internal/cluster/clusterkey"
@@ -52,30 +53,23 @@ func TestTrust_NodeWithARemovedKeyGetsNoMoreWrites(t *testing.T) {
 	}
 }
 
-func wantPart(t *testing.T, text, part string) {
-	t.Helper()
-	if !strings.Contains(text, part) {
-		t.Errorf("%q is missing in:\n%s", part, text)
-	}
-}
-
 func TestTrust_TokensThatEndWithAKeyAreNamedBefore(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
-	q, next, file := newCLI(t, c), clusterkey.New(), filepath.Join(t.TempDir(), "cluster.key")
+	next, file := clusterkey.New(), filepath.Join(t.TempDir(), "cluster.key")
 	former := clusterkey.Short(harness.Administrator(t, c.Key()).Token().Pin)
 	if err := os.WriteFile(file, []byte(next), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	setKeys(t, c, next, c.Key())
-	wantPart(t, q.must(t, 0, "token", "new", "shop", "-o", "json"), "stops working when key "+former+" is removed, and node")
-	wantPart(t, q.must(t, 0, "token", "ls"), former)
-	q.must(t, 0, "--key", file, "token", "renew", "shop")
+	checks.WantPart(t, c.Command(t, 0, "token", "new", "shop", "-o", "json"), "stops working when key "+former+" is removed, and node")
+	checks.WantPart(t, c.Command(t, 0, "token", "ls"), former)
+	c.Command(t, 0, "--key", file, "token", "renew", "shop")
 	ends := "removing key " + former + " would end secrets of these tokens: shop"
-	wantPart(t, q.must(t, 0, "node", "keys"), ends)
-	q.must(t, 0, "token", "renew", "shop", "--finish")
-	if out := q.must(t, 0, "node", "keys"); strings.Contains(out, ends) {
+	checks.WantPart(t, c.Command(t, 0, "node", "keys"), ends)
+	c.Command(t, 0, "token", "renew", "shop", "--finish")
+	if out := c.Command(t, 0, "node", "keys"); strings.Contains(out, ends) {
 		t.Errorf("after the renewal:\n%s", out)
 	}
 }
@@ -84,33 +78,33 @@ func TestTrust_RestoreSaysWhichTokensItLeavesOutAndTakesThemIfAsked(t *testing.T
 	tier.Full(t)
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
-	q, file := newCLI(t, c), filepath.Join(t.TempDir(), "backup")
-	issue := func(name string) *cli {
-		line, _, _ := strings.Cut(q.must(t, 0, "token", "new", name, "admin:*"), "\n")
+	file := filepath.Join(t.TempDir(), "backup")
+	issue := func(name string) *harness.Cluster {
+		line, _, _ := strings.Cut(c.Command(t, 0, "token", "new", name, "admin:*"), "\n")
 		made, err := token.Parse(line)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return newCLI(t, c.By(token.Fixed(made)))
+		return c.By(token.Fixed(made))
 	}
 	shop, formerAda := issue("shop"), issue("ada")
-	q.must(t, 0, "backup", "save", file)
-	q.must(t, 0, "token", "rm", "shop")
-	q.must(t, 0, "token", "rm", "ada")
+	c.Command(t, 0, "backup", "save", file)
+	c.Command(t, 0, "token", "rm", "shop")
+	c.Command(t, 0, "token", "rm", "ada")
 	ada := issue("ada")
 
 	const forbidden, leftOut = 67, "2 of the backup left out, so their users are locked out: --with-tokens"
-	wantPart(t, ada.must(t, 0, "backup", "restore", file, "--dry-run"), leftOut)
-	wantPart(t, ada.must(t, 0, "backup", "restore", file, "--reason", "test"), leftOut)
-	shop.must(t, forbidden, "lock", "ls")
-	out := ada.must(t, 0, "backup", "restore", file, "--reason", "test", "--with-tokens")
-	wantPart(t, out, "1 taken from the backup")
-	wantPart(t, out, "1 of the backup left out")
-	shop.must(t, 0, "lock", "ls")
-	formerAda.must(t, forbidden, "lock", "ls")
-	for line := range strings.Lines(ada.must(t, 0, "audit")) {
+	checks.WantPart(t, ada.Command(t, 0, "backup", "restore", file, "--dry-run"), leftOut)
+	checks.WantPart(t, ada.Command(t, 0, "backup", "restore", file, "--reason", "test"), leftOut)
+	shop.Command(t, forbidden, "lock", "ls")
+	out := ada.Command(t, 0, "backup", "restore", file, "--reason", "test", "--with-tokens")
+	checks.WantPart(t, out, "1 taken from the backup")
+	checks.WantPart(t, out, "1 of the backup left out")
+	shop.Command(t, 0, "lock", "ls")
+	formerAda.Command(t, forbidden, "lock", "ls")
+	for line := range strings.Lines(ada.Command(t, 0, "audit")) {
 		if strings.Contains(line, "cluster.restore") {
-			wantPart(t, line, " ada ")
+			checks.WantPart(t, line, " ada ")
 			return
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/kit/checks"
+	"github.com/quiescehq/quiesce/cluster_test/kit/counting"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
@@ -76,13 +77,13 @@ func (r *counterReader) hits() bool {
 }
 
 // ageByTheManual runs the printed command, and returns the age of a cache's watermark.
-func (w *barrierWorld) ageByTheManual(t *testing.T, cache string) time.Duration {
-	status, err := w.c.Status()
-	w.check(err)
-	command := strings.NewReplacer("redis-cli", services.RedisClient(t)+" -u redis://"+w.redis.Addr, "CLUSTER", status.ID, "articles", cache).
+func ageByTheManual(w *counting.World, t *testing.T, cache string) time.Duration {
+	status, err := w.Cluster.Status()
+	w.Check(err)
+	command := strings.NewReplacer("redis-cli", services.RedisClient(t)+" -u redis://"+w.Redis.Addr, "CLUSTER", status.ID, "articles", cache).
 		Replace(checks.Printed(t, "docs/freshness.md", "redis-cli EVAL"))
-	ms, err := strconv.Atoi(strings.TrimSpace(w.c.Shell().Must(t, command)))
-	w.check(err)
+	ms, err := strconv.Atoi(strings.TrimSpace(w.Cluster.Shell().Must(t, command)))
+	w.Check(err)
 	return time.Duration(ms) * time.Millisecond
 }
 
@@ -90,25 +91,25 @@ func (w *barrierWorld) ageByTheManual(t *testing.T, cache string) time.Duration 
 func TestWatermark_BoundsTheAgeWhileNothingIsDelivered(t *testing.T) {
 	t.Parallel()
 	const bound = 5 * time.Second
-	w := startBarrierWorld(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
-	w.counters("counts", "written")
-	w.run("cache add written")
-	w.run("cache adopt counts --key count:{id}")
-	harness.Until(t, "young watermarks", func() bool { return max(w.ageByTheManual(t, "counts"), w.ageByTheManual(t, "written")) < bound })
-	reader := newCounterReader(t, w.c, w.dsn, redis.NewClient(&redis.Options{Addr: w.redis.Addr}))
+	w := counting.Start(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
+	w.Counters("counts", "written")
+	w.Run("cache add written")
+	w.Run("cache adopt counts --key count:{id}")
+	harness.Until(t, "young watermarks", func() bool { return max(ageByTheManual(w, t, "counts"), ageByTheManual(w, t, "written")) < bound })
+	reader := newCounterReader(t, w.Cluster, w.DSN, redis.NewClient(&redis.Options{Addr: w.Redis.Addr}))
 	harness.Until(t, "a hit", reader.hits)
 
-	w.run("outbox pause --mapping counts --reason test")
-	w.exec("UPDATE counts SET n = 1")
+	w.Run("outbox pause --mapping counts --reason test")
+	w.Exec("UPDATE counts SET n = 1")
 	time.Sleep(bound)
-	if n, age := reader.get(), w.ageByTheManual(t, "counts"); n != 1 || age < bound {
+	if n, age := reader.get(), ageByTheManual(w, t, "counts"); n != 1 || age < bound {
 		t.Errorf("%v after the commit, the reader gets %d, and the watermark is %v old", bound, n, age)
 	}
 
-	w.run("cache rm written --yes")
-	harness.Until(t, "the end of one watermark", func() bool { return w.ageByTheManual(t, "written") > time.Hour })
-	w.run("uninstall --yes")
-	if left := w.cache.HGetAll(t.Context(), api.WatermarksKey).Val(); len(left) > 0 {
+	w.Run("cache rm written --yes")
+	harness.Until(t, "the end of one watermark", func() bool { return ageByTheManual(w, t, "written") > time.Hour })
+	w.Run("uninstall --yes")
+	if left := w.Cache.HGetAll(t.Context(), api.WatermarksKey).Val(); len(left) > 0 {
 		t.Errorf("Redis still has %v", left)
 	}
 }

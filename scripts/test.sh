@@ -23,7 +23,7 @@ mysql valkey
 mysql-8.0 redis-7
 mysql-8.4 redis-8.8 --io-threads 4' # see unpack in packages.sh; further words are options of Redis
 # These come first, so that none of them runs alone at the end. Those of the replica often wait.
-readonly SLOWEST=(./cluster_test ./cluster_test/cache/{ordinary,lifecycle,firstuse,frameworks} ./cluster_test/releases ./outbox ./outbox/capture
+readonly SLOWEST=(./cluster_test ./cluster_test/restart/instances ./cluster_test/cache/{ordinary,lifecycle,firstuse,frameworks} ./cluster_test/releases ./outbox ./outbox/capture
 	./reconcile ./internal/cluster/replica/... ./httpapi ./internal/backend/mysql ./internal/reaper)
 readonly NAMES_TESTS=' --?run[ =]' # matches the arguments of go test
 # With these arguments, go test has to run the test binaries itself.

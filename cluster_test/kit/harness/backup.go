@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -32,4 +33,22 @@ func (c *Cluster) Restore(through *Node, backup []byte, query string) (Answer, e
 	defer func() { _ = answer.Body.Close() }()
 	text, err := io.ReadAll(io.LimitReader(answer.Body, answerBytesMax))
 	return Answer{Status: answer.StatusCode, Header: answer.Header, Body: text}, err
+}
+
+// MustRestore restores a backup, and tries again during an election.
+func (c *Cluster) MustRestore(t T, through *Node, backup []byte) api.Restored {
+	t.Helper()
+	answer, err := c.Restore(through, backup, "reason=test")
+	for tries := 0; tries < 10 && err == nil && answer.Problem().Code == api.CodeNotApplied; tries++ { // an election
+		time.Sleep(time.Second)
+		answer, err = c.Restore(through, backup, "reason=test")
+	}
+	var out api.Restored
+	if err == nil {
+		err = answer.Into(&out)
+	}
+	if err != nil || answer.Status != http.StatusOK {
+		t.Fatalf("restore through %s: %v", through.ID, err)
+	}
+	return out
 }

@@ -90,3 +90,15 @@ func (s Shell) Write(t T, name, text string) {
 		t.Fatal(err)
 	}
 }
+
+// Command runs the command line against the cluster, checks its exit code, and returns its standard output.
+func (c *Cluster) Command(t T, code int, arguments ...string) string {
+	t.Helper()
+	stderr := filepath.Join(t.TempDir(), "stderr")
+	result := c.Shell().Run(t, `exec quiesce "${@:2}" 2>"$1"`, append([]string{stderr}, arguments...)...)
+	if result.Code != code {
+		complaints, _ := os.ReadFile(stderr) // the exit code is reported without them too
+		t.Errorf("quiesce %q exits with %d, not %d: %s%s", arguments, result.Code, code, result.Output, complaints)
+	}
+	return result.Output
+}

@@ -67,3 +67,6 @@ func RunTool(t harness.T, dsn, input, program string, arguments ...string) strin
 	tool.Stdin = strings.NewReader(input)
 	return harness.Stdout(t, tool)
 }
+
+// ItemsTable creates a small table for tests that need any table to cache.
+const ItemsTable = "CREATE TABLE items (id BIGINT PRIMARY KEY, name VARCHAR(64) NOT NULL, n INT NOT NULL) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4"

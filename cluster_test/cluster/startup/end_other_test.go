@@ -1,0 +1,5 @@
+//go:build !linux
+
+package startup
+
+func playDenied(string) int { return 1 }
