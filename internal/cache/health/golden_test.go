@@ -520,6 +520,14 @@ var stories = []struct {
 		s.do(fsm.PauseReconciliation{ID: s.start(rewrite)})
 		s.changeTable("column price is gone")
 	}},
+	{"the table changes while somebody's repair asks whether it may exceed its limit", func(s *story) {
+		s.do(fsm.AskForApproval{ID: s.start(rewrite), ApprovalFor: fsm.ApproveCap, Reason: "10 keys were repaired"})
+		s.changeTable("column price is gone")
+	}},
+	{"the table changes while somebody's dry run is paused", func(s *story) {
+		s.do(fsm.PauseReconciliation{ID: s.start(fsm.ReconciliationOptions{Mode: fsm.ReconciliationDryRun})})
+		s.changeTable("column price is gone")
+	}},
 	{"a scheduled reconciliation is paused", func(s *story) { s.do(fsm.PauseReconciliation{ID: s.startScheduled()}); s.need("flushed") }},
 	{"the repair has failed", func(s *story) {
 		s.need("flushed")

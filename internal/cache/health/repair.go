@@ -125,8 +125,9 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 		return Repair{}
 	case running && p.IsAutomatic(): // its end shows whether the next one must wait
 		return Repair{}
-	case f.Mapping.Changed != "" && unfinished && !running:
-		// It cannot go on, and would hold up the backfill of the keys that are invalidated until the table fits again.
+	case f.Mapping.Changed != "" && unfinished && !running && p.Mode == fsm.ReconciliationDryRun:
+		// It would hold up the backfill of the keys that are invalidated until the table fits again. A repair that is paused or asks
+		// stays, because that backfill would overwrite the keys on which a person has yet to decide.
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
 	case f.Mapping.Changed != "": // a reconciliation would fail at once
 		return Repair{}
