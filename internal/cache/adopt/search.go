@@ -93,6 +93,8 @@ func (w *watch) failSearch(err error) {
 	x := &w.sighting
 	if x.counter == nil { // it has not come to the scan, and may have waited for a timeout
 		x.cost = time.Since(x.began)
+	} else { // the scan paces its own retries, and the rest for a whole pass would last minutes in a large Redis
+		x.cost = 0
 	}
 	x.denied = rediscache.LacksRight(err)
 	x.endInVain()

@@ -1,8 +1,11 @@
 package adopt
 
 import (
+	"io"
 	"testing"
+	"time"
 
+	"github.com/quiescehq/quiesce/internal/cache/keyscan"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -23,5 +26,18 @@ func TestSighting_DoesNotDoubtAConfirmedTemplateAfterATruncate(t *testing.T) {
 		if x.conclude(spec, c.missing); (x.note+x.against != "") != c.isDoubted {
 			t.Errorf("%s: got the doubt %q, want one: %t", c.name, x.note+x.against, c.isDoubted)
 		}
+	}
+}
+
+func TestSearch_ThatAnOutageCutsShortIsRepeatedSoon(t *testing.T) {
+	t.Parallel()
+	w := &watch{Scout: &Scout{}}
+	x := &w.sighting
+	x.beginIfDue()
+	x.counter, x.cost = &tallier{}, costOf(keyscan.Pass{Size: 5_000_000})
+
+	w.countKeys(t.Context(), keyscan.Batch{Err: io.EOF}, false)
+	if rest := time.Until(x.due); x.isOn() || rest > searchEvery {
+		t.Errorf("the next search begins in %v, want at most %v", rest, searchEvery)
 	}
 }
