@@ -60,7 +60,8 @@ func TestDecode_NamesLineSettingAndFormButNoValue(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"delay: 30\ncount: s3cret\non: s3cret":             "line 1: delay: must be " + FormDuration + "\nline 2: count: must be " + FormNumber + "\nline 3: on: must be " + FormBool,
-		"on: y\nhosts: [a]# s3cret":                        "line 2: found a comment without preceding whitespace: write a space before the #",
+		"on: y\nhosts: [a]# s3cret":                        "line 2: found a comment without preceding whitespace: put a value with # in quotes, or write a space before a comment",
+		"on: y\nhosts: [t:{id}#s3cret]":                    "line 2: found a comment without preceding whitespace: put a value with # in quotes",
 		"delay: 1M":                                        "line 1: delay: must be a duration",
 		"delay: 999999w":                                   "line 1: delay: must be a duration",
 		"{\n\"log_levle\": \"s3cret\"}":                    "line 2: log_levle: unknown setting; did you mean log_level?",

@@ -101,7 +101,7 @@ func (d *decoding) explain(lines []string) {
 	case isTooDeep:
 		advice = "lists or objects are nested too deeply"
 	case commentLacksSpace:
-		advice = "write a space before the #"
+		advice = "put a value with # in quotes, or write a space before a comment"
 	case pasted >= 0 && strings.Contains(lines[pasted], "\u00a0"):
 		at, advice = pasted, "write a plain space after the colon, not a no-break space"
 	case pasted >= 0:
