@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -447,7 +446,7 @@ func (p *onceServers) try(ctx context.Context, columns []mapping.Column, templat
 
 // writeKeys prints the part of a guessed mapping that removes keys.
 func writeKeys(w io.Writer, spec mapping.Spec) {
-	fmt.Fprintf(w, "table: %s\nprimary_key: [%s]\nkey: %s\n", yamlText(spec.Table), yamlList(spec.PrimaryKey), yamlText(spec.Key))
+	fmt.Fprintf(w, "table: %s\nprimary_key: [%s]\nkey: %s\n", text.YAML(spec.Table), yamlList(spec.PrimaryKey), text.YAML(spec.Key))
 	if spec.Fold != "" {
 		fmt.Fprintf(w, "fold: %s   # the primary key ignores case\n", mapping.FoldBoth)
 	}
@@ -465,14 +464,14 @@ func writeKeyGuess(w io.Writer, key string, spec mapping.Spec, held mapping.Actu
 func writeGuess(w io.Writer, key string, columns []mapping.Column, a attempt) {
 	fmt.Fprintf(w, "# Guessed from the key %s. Correct it, then compare all rows: quiesce reconciliation once -f FILE\n", nameText(key))
 	writeKeys(w, a.spec)
-	fmt.Fprintf(w, "compare: [%s]\n", yamlText(a.spec.Key))
+	fmt.Fprintf(w, "compare: [%s]\n", text.YAML(a.spec.Key))
 	fmt.Fprintf(w, "encoding: %s\n", a.guessed.Encoding)
 	fmt.Fprintln(w, "columns:")
 	for _, c := range a.guessed.Columns {
-		line := "  - {name: " + yamlText(c.Name)
+		line := "  - {name: " + text.YAML(c.Name)
 		for _, option := range []struct{ name, value string }{{"as", c.As}, {"binary", c.Binary}, {"format", c.Format}} {
 			if option.value != "" {
-				line += ", " + option.name + ": " + yamlText(option.value)
+				line += ", " + option.name + ": " + text.YAML(option.value)
 			}
 		}
 		if c.String {
@@ -506,18 +505,7 @@ func writeGuess(w io.Writer, key string, columns []mapping.Column, a attempt) {
 func yamlList(names []string) string {
 	quoted := make([]string, len(names))
 	for i, name := range names {
-		quoted[i] = yamlText(name)
+		quoted[i] = text.YAML(name)
 	}
 	return strings.Join(quoted, ", ")
-}
-
-// plainYAML matches texts that YAML reads only as texts.
-var plainYAML = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]*$`)
-
-// yamlText writes a text as a YAML scalar. Words that YAML 1.1 reads as true, false or null are quoted.
-func yamlText(s string) string {
-	if plainYAML.MatchString(s) && !slices.Contains([]string{"y", "n", "yes", "no", "on", "off", "true", "false", "null"}, strings.ToLower(s)) {
-		return s
-	}
-	return strconv.Quote(s)
 }

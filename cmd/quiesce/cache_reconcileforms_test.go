@@ -146,8 +146,8 @@ func TestMappingGuess_WritesAMappingThatWorks(t *testing.T) {
 		say        []string
 	}{
 		{"products", "spring:1", 0, []string{"name: is_active, as: isActive, format: bool}", "name: uuid, format: uuid}"}},
-		{"items", "v1:items:7:2", 0, []string{`v1:items:{order_id}:{line}"`, "name: sku, as: code}", "name: order_id, as: orderId}", "string: true", "not compared: url"}},
-		{"items", "item-{7}-1", exitDivergent, []string{`item-{{{order_id}}}-{line}"`, "encoding: hash", "name: amount}   # differs", "does not have: sku"}},
+		{"items", "v1:items:7:2", 0, []string{`v1:items:{order_id}:{line}'`, "name: sku, as: code}", "name: order_id, as: orderId}", "string: true", "not compared: url"}},
+		{"items", "item-{7}-1", exitDivergent, []string{`item-{{{order_id}}}-{line}'`, "encoding: hash", "name: amount}   # differs", "does not have: sku"}},
 		{"items", "amount/7/1", 0, []string{"encoding: string", "name: amount"}},
 		{"users", "user:ann", 0, []string{"fold: both", "mode: invalidate"}},
 		{"products", "php", exitFailed, []string{"nothing can be guessed"}},

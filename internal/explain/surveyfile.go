@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -61,7 +59,7 @@ func SurveyFileWith(s api.Survey, settings SurveySettings) string {
 	}
 
 	if s.Source != "" { // a survey without a node does not know these names
-		fmt.Fprintf(f, "\nsource: %s\ntarget: %s", quoted(s.Source), quoted(s.Target))
+		fmt.Fprintf(f, "\nsource: %s\ntarget: %s", text.YAML(s.Source), text.YAML(s.Target))
 	}
 	f.WriteString("\ncaches:\n")
 	if len(s.Templates) == 0 {
@@ -121,7 +119,7 @@ func (f *surveyFile) writeUncovered(title string, belongs func(api.UncoveredKeys
 func (f *surveyFile) writeFindings(table SurveyedTable, active bool) {
 	var excluded []string
 	for _, column := range f.settings.Exclude[table.Table] {
-		excluded = append(excluded, quoted(column))
+		excluded = append(excluded, text.YAML(column))
 	}
 	if excluded != nil {
 		f.setting(active, "    ", "exclude: ["+strings.Join(excluded, ", ")+"]")
@@ -134,12 +132,12 @@ func (f *surveyFile) writeFindings(table SurveyedTable, active bool) {
 
 func (f *surveyFile) writeEntry(table SurveyedTable) {
 	active := slices.ContainsFunc(table.Templates, f.isLikely)
-	f.setting(active, "  ", quoted(table.Name)+":")
+	f.setting(active, "  ", text.YAML(table.Name)+":")
 	if table.Name != table.Table {
-		f.setting(active, "    ", "table: "+quoted(table.Table))
+		f.setting(active, "    ", "table: "+text.YAML(table.Table))
 	}
 	if f.settings.Zone != "" {
-		f.setting(active, "    ", "zone: "+quoted(f.settings.Zone))
+		f.setting(active, "    ", "zone: "+text.YAML(f.settings.Zone))
 	}
 	f.writeList("adopt", table.Templates, func(t api.SurveyedTemplate) bool { return !t.Prefix })
 	f.writeList("prefixes", table.Templates, func(t api.SurveyedTemplate) bool { return t.Prefix })
@@ -148,7 +146,7 @@ func (f *surveyFile) writeEntry(table SurveyedTable) {
 	var absent []string
 	for _, t := range table.Templates {
 		if t.MayBeAbsent && f.isLikely(t) {
-			absent = append(absent, quoted(t.Template))
+			absent = append(absent, text.YAML(t.Template))
 		}
 	}
 	if absent != nil {
@@ -173,7 +171,7 @@ func (f *surveyFile) writeOtherPrefixes() {
 	f.setting(false, "    ", "prefixes:")
 	for _, prefix := range slices.Sorted(maps.Keys(keys)) {
 		cost := text.Count(keys[prefix], "key") + ": each change of the table removes all of them"
-		f.setting(false, "      ", "- "+quoted(prefix)+"  # "+cost)
+		f.setting(false, "      ", "- "+text.YAML(prefix)+"  # "+cost)
 	}
 }
 
@@ -185,22 +183,6 @@ func (f *surveyFile) writeList(name string, templates []api.SurveyedTemplate, be
 	f.setting(slices.ContainsFunc(templates, f.isLikely), "    ", name+":")
 	for _, t := range templates {
 		remark := cmp.Or(Doubt(f.Survey, t), Evidence(t))
-		f.setting(f.isLikely(t), "      ", fmt.Sprintf("- %s  # %s: %s", quoted(t.Template), text.Count(t.Keys, "key"), text.Escape(remark)))
+		f.setting(f.isLikely(t), "      ", fmt.Sprintf("- %s  # %s: %s", text.YAML(t.Template), text.Count(t.Keys, "key"), text.Escape(remark)))
 	}
-}
-
-var (
-	plainName = regexp.MustCompile(`^[a-z][a-z0-9_-]*$`)
-	yamlWords = []string{"null", "true", "false", "yes", "no", "on", "off", "y", "n"}
-)
-
-// quoted returns a text as a YAML scalar. It stays on one line, although YAML also ends a line at U+2028.
-func quoted(s string) string {
-	if strings.ContainsFunc(s, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return strconv.Quote(s)
-	}
-	if plainName.MatchString(s) && !slices.Contains(yamlWords, s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", "''") + "'"
 }

@@ -197,7 +197,7 @@ func TestAdopt_ComparesReadableValuesAndSparesRightOnes(t *testing.T) {
 	w.set("keyv:product:9", keyv(9, 0))
 
 	const guess = `quiesce mapping guess --mysql "$DSN" --redis $REDIS --table products --key `
-	w.want(guess+"p:3 | tee opaque.yaml", 0, "mode: invalidate", `key: "p:{id}"`, "pickle")
+	w.want(guess+"p:3 | tee opaque.yaml", 0, "mode: invalidate", "key: 'p:{id}'", "pickle")
 	w.want(guess+"keyv:product:3 | tee node.yaml", 0, "mode: invalidate", "{name: version}")
 	w.want(`quiesce reconciliation once --mysql "$DSN" --redis $REDIS -f node.yaml`, 65, "equal 49", "1 stale")
 	w.want("quiesce cache add guessed --target cache -f opaque.yaml --dry-run", 0, "removes all keys gradually")
