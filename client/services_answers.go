@@ -142,8 +142,7 @@ func withSecond(counts api.CountsBySecond, second api.RequestCount) api.CountsBy
 type reporting struct {
 	reported int64 // the last second that a leader has received
 
-	// within is how soon the leader wants the next report. It is 0 until a response has said so, and again after a failure, because a
-	// node of an earlier release refuses a keepalive with a report.
+	// within is how soon the leader wants the next report. It is 0 until a response has said so, and again after a failure.
 	within time.Duration
 }
 

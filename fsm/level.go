@@ -1,16 +1,14 @@
 package fsm
 
-import "slices"
-
 const (
 	// Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields of rows.
 	// A node stops at what it does not know, so the leader logs an op only when the cluster uses the level of that op, which takes
 	// an operator's decision (see internal/cluster/replica/level.go). What happens in the background must also work without it.
-	Level = 12
+	Level = 13
 
 	// LevelMin is the level of the last release. A leader raises an older cluster to it before it logs anything else, so only what
 	// is newer needs the methods below. Replaying a log needs no level, because apply looks only at the fields of a command.
-	LevelMin = 11
+	LevelMin = 12
 )
 
 // extended is a command that is newer than LevelMin, or has such fields. A field is left out of the encoding while it is zero,
@@ -56,47 +54,3 @@ func levelIf(isSet bool) int {
 func (c PutCache) level() int { return c.Mapping.level() }
 
 func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin) }
-
-func (c ObserveTable) level() int { return levelIf(c.Fill) }
-
-func (c ObserveTable) reduced() Command {
-	c.Fill = false
-	return c
-}
-
-func (c CaptureChanges) level() int {
-	return levelIf(slices.ContainsFunc(c.Tables, func(t CapturedTable) bool { return t.DeletedParents != "" }))
-}
-
-func (c CaptureChanges) reduced() Command {
-	c.Tables = slices.Clone(c.Tables)
-	for i := range c.Tables {
-		c.Tables[i].DeletedParents = ""
-	}
-	return c
-}
-
-func (c AskForApproval) level() int { return levelIf(len(c.Listed) > 0) }
-
-func (c AskForApproval) reduced() Command {
-	c.Listed = nil
-	return c
-}
-
-func (c NewRollout) level() int { return levelIf(c.JudgeErrors || c.HaltEarly) }
-
-func (c NewRollout) reduced() Command {
-	c.JudgeErrors, c.HaltEarly = false, false
-	return c
-}
-
-func (c CancelRollout) level() int { return levelIf(c.ForErrors) }
-
-func (NoteCrashLoop) level() int { return Level }
-
-func (c ForceReleaseLock) level() int { return levelIf(c.EndDelay) }
-
-func (c ForceReleaseLock) reduced() Command {
-	c.EndDelay = false
-	return c
-}

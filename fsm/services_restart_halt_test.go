@@ -230,7 +230,8 @@ func TestHalt_RolloutWaitsForRoomThatMayStillCome(t *testing.T) {
 func TestHalt_RolloutOfAnOldLogWaitsForRoomWithoutALimit(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, PutService{MinAvailable: 2}, 3)
-	command := Op{Command: started(RolloutRules{Services: []string{"svc"}, Intent: RolloutRestart, Canary: 1, HaltAfter: 2})}.For(LevelMin).Command
+	command := started(RolloutRules{Services: []string{"svc"}, Intent: RolloutRestart, Canary: 1, HaltAfter: 2})
+	command.JudgeErrors, command.HaltEarly = false, false
 	h.rollout = must(t, h.State, command).Rollout.ID
 	h.exit(0)
 	for range 5 {

@@ -14,7 +14,6 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
-	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/cluster/solo"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
@@ -305,38 +304,21 @@ func TestKeys_RemovesAsManyAsWereApproved(t *testing.T) {
 	}
 }
 
-// logAtFloor is the log of a cluster whose upgrade is not finished.
-type logAtFloor struct{ leader.Log }
-
-func (l logAtFloor) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, error) {
-	var reduced []fsm.Op
-	for _, op := range ops {
-		reduced = append(reduced, op.For(fsm.LevelMin))
-	}
-	return l.Log.Propose(ctx, reduced...)
-}
-
 func TestKeys_ApprovalCoversOnlyTheListedKeys(t *testing.T) {
 	t.Parallel()
 	const rows, planted, gone = 500, fsm.SamplesMax + 50, 5
-	for name, c := range map[string]struct{ changesLeader, awaitsUpgrade bool }{
-		"the same leader": {}, "another leader": {changesLeader: true}, "another leader during an upgrade": {true, true},
-	} {
+	for name, changesLeader := range map[string]bool{"the same leader": false, "another leader": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w, _ := newKeyWorld(t, rows, nil)
 			listed := w.plantKeys(planted)
 			reconciliation := w.startKeys(fsm.ReconciliationRewrite, 0)
-			resign := w.lead(w.task(func(parts *Parts) {
-				if c.awaitsUpgrade {
-					parts.Log = logAtFloor{parts.Log}
-				}
-			}))
+			resign := w.lead(w.task(nil))
 			defer func() { resign() }()
 			question := func() fsm.Reconciliation {
 				return w.until(reconciliation, "a question", func(p fsm.Reconciliation) bool { return p.State == fsm.ReconciliationAwaitingApproval })
 			}
-			examples := question().Samples
+			question()
 
 			// The keys that vanish leave room for the counters in the approved number.
 			w.cache.do(append([]string{"DEL"}, listed[planted-gone:]...)...)
@@ -344,16 +326,9 @@ func TestKeys_ApprovalCoversOnlyTheListedKeys(t *testing.T) {
 			for _, key := range counters {
 				w.cache.do("SET", key, "17")
 			}
-			wantLeft := 0
-			if c.changesLeader {
+			if changesLeader {
 				resign()
 				resign = w.lead(w.task(nil))
-			}
-			if c.awaitsUpgrade {
-				isExample := func(key string) bool {
-					return slices.ContainsFunc(examples, func(d fsm.Difference) bool { return d.Key == key })
-				}
-				wantLeft = len(slices.DeleteFunc(slices.Clone(listed[:planted-gone]), isExample))
 			}
 
 			w.log.Must(t, fsm.ApproveReconciliation{ID: reconciliation})
@@ -362,10 +337,10 @@ func TestKeys_ApprovalCoversOnlyTheListedKeys(t *testing.T) {
 			if got := w.exists(counters...); got != len(counters) {
 				t.Errorf("%d of %d counters that came after the question are left", got, len(counters))
 			}
-			if got := w.exists(listed...); got != wantLeft {
-				t.Errorf("%d listed keys are left, want %d", got, wantLeft)
+			if got := w.exists(listed...); got != 0 {
+				t.Errorf("%d listed keys are left, want none", got)
 			}
-			if got, want := again.Keys.Orphan-again.Keys.Removed, uint64(wantLeft+len(counters)); got != want {
+			if got, want := again.Keys.Orphan-again.Keys.Removed, uint64(len(counters)); got != want {
 				t.Errorf("the next question is about %d keys, want %d", got, want)
 			}
 		})

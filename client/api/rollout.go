@@ -50,7 +50,7 @@ type RolloutRules struct {
 	DeadlineMs    uint64   `json:"deadline_ms,omitempty" maximum:"604800000" doc:"Time after its start when the rollout fails if it has not ended; 0: none"`
 	Reason        string   `json:"reason,omitempty" maxLength:"256"`
 	Release       string   `json:"release,omitempty" maxLength:"64" doc:"Only for a restart: restart the instances that report another release, and fail if one starts with another"`
-	IgnoreErrors  bool     `json:"ignore_errors,omitempty" doc:"Go on even if a new instance answers clearly more requests with a server error than the outdated ones. A restart that is created before an upgrade is finished always does"`
+	IgnoreErrors  bool     `json:"ignore_errors,omitempty" doc:"Go on even if a new instance answers clearly more requests with a server error than the outdated ones"`
 }
 
 // RolloutWish is the body of start, pause, resume and cancel.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
-	"github.com/quiescehq/quiesce/internal/cache/removal"
 )
 
 // unmarkedWithin limits the wait for the leader to remove its own keys.
@@ -76,7 +75,7 @@ func (c *cli) uninstall(ctx context.Context, asked applyAsked) (err error) {
 		if err := c.confirm("Remove these caches? Redis will no longer follow MySQL.", asked.yes); err != nil {
 			return err
 		}
-		run := func(asked api.NewCleanup) (api.Cleanup, error) { return c.runCleanup(ctx, asked, removal.HasEnded) }
+		run := func(asked api.NewCleanup) (api.Cleanup, error) { return c.runCleanup(ctx, asked) }
 		if err := c.remover().RemoveFormerKeys(ctx, former, run); err != nil { // first, because the keys of living caches are spared
 			return err
 		}

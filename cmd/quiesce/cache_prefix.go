@@ -31,10 +31,7 @@ func (c *cli) scanPrefixes(ctx context.Context, planned []*addition) error {
 
 		found := map[string]string{}
 		for some := range slices.Chunk(patterns, api.KeySearchPatternsMax) {
-			err := c.searchKeys(ctx, target, some, found)
-			if refusedWith(err, api.CodeNotFound) { // the nodes have not been upgraded yet
-				c.searchByCleanups(ctx, target, some, found)
-			}
+			_ = c.searchKeys(ctx, target, some, found) // without a result, the note of the plan stays
 		}
 
 		for _, a := range byTarget[target] {
@@ -71,21 +68,6 @@ func (c *cli) searchKeys(ctx context.Context, target string, patterns []string, 
 		found[pattern] = ""
 	}
 	return nil
-}
-
-// searchByCleanups is searchKeys with a scan for each pattern.
-func (c *cli) searchByCleanups(ctx context.Context, target string, patterns []string, found map[string]string) {
-	for _, pattern := range patterns {
-		count := api.NewCleanup{Target: target, Patterns: []string{pattern}, DryRun: true, Reason: "a new cache"}
-		last, err := c.runCleanup(ctx, count, func(x api.Cleanup) bool { return x.Matched > 0 })
-		switch {
-		case err != nil:
-		case last.Matched == 0:
-			found[pattern] = ""
-		case len(last.Samples) > 0:
-			found[pattern] = last.Samples[0]
-		}
-	}
 }
 
 // takeScan makes the cache the owner of its patterns if a scan has shown all of them to be unused. Without a result for one of them,

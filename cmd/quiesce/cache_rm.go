@@ -175,24 +175,21 @@ func (c *cli) removeTriggers(ctx context.Context, name string, spec mapping.Spec
 	return nil
 }
 
-// runCleanup follows a new cleanup to its end, or cancels it as soon as enough returns true.
-func (c *cli) runCleanup(ctx context.Context, ask api.NewCleanup, enough func(api.Cleanup) bool) (last api.Cleanup, err error) {
+// runCleanup follows a new cleanup to its end.
+func (c *cli) runCleanup(ctx context.Context, ask api.NewCleanup) (last api.Cleanup, err error) {
 	var made api.CleanupID
 	if err := c.post(ctx, "/v1/cleanups", ask, &made); err != nil {
 		return last, err
 	}
-	last, err = c.followCleanup(ctx, made.ID, ask, enough)
-	switch {
-	case err == nil && !removal.HasEnded(last):
-		_ = c.post(ctx, removal.CleanupPath(made.ID)+"/cancel", nil, nil) // it may have ended meanwhile
-	case err == nil && last.State != api.CleanupDone:
+	last, err = c.followCleanup(ctx, made.ID, ask)
+	if err == nil && last.State != api.CleanupDone {
 		err = &removal.FailedError{Cleanup: last}
 	}
 	return last, err
 }
 
-// followCleanup shows the progress of a cleanup until it has ended, or enough returns true.
-func (c *cli) followCleanup(ctx context.Context, id uint64, ask api.NewCleanup, enough func(api.Cleanup) bool) (last api.Cleanup, err error) {
+// followCleanup shows the progress of a cleanup until it has ended.
+func (c *cli) followCleanup(ctx context.Context, id uint64, ask api.NewCleanup) (last api.Cleanup, err error) {
 	said := time.Now().Add(time.Duration(ask.DelayMs) * time.Millisecond)
 	err = follow(ctx, c, removal.CleanupPath(id), c.say, func(x api.Cleanup) (bool, error) {
 		last = x
@@ -204,7 +201,7 @@ func (c *cli) followCleanup(ctx context.Context, id uint64, ask api.NewCleanup, 
 			progress := fmt.Sprintf("%s scanned, %s matching", text.Count(x.Scanned, "key"), thousands(x.Matched))
 			c.say("looking for keys " + strings.Join(ask.Patterns, ", ") + ": " + progress)
 		}
-		return enough(x), nil
+		return false, nil
 	})
 	return last, err
 }

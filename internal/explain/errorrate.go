@@ -21,7 +21,7 @@ func StepErrors(p api.Rollout, step api.RolloutStep) string {
 	case p.Intent != api.RolloutRestart || step.State == "pending":
 		return ""
 	case p.IgnoreErrors:
-		return "Errors were not judged, because the rollout was created with --ignore-errors, or before an upgrade was finished."
+		return "Errors were not judged, because the rollout was created with --ignore-errors."
 	case step.Errors == nil:
 		return "Errors were not judged, because the leader has not seen enough requests to both new and outdated instances."
 	}

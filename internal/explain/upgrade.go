@@ -7,15 +7,7 @@ import (
 // AwaitingUpgrade returns what is different while an upgrade is not finished. Add a sentence here when something in the background
 // begins to depend on a new command or field.
 func AwaitingUpgrade() []string {
-	return []string{
-		"After a change of the leader, an approval deletes only the examples of its question, and the repair asks again about the other keys.",
-		"After a cascade during a change of the leader, the repair of a cache that does not own its prefix asks about the keys of the deleted rows.",
-		"When a migration is rolled back, a cache whose keys may be absent does not get back those that it has invalidated meanwhile.",
-		"A rollout does not fail for a release that answers with server errors.",
-		"A rollout goes on to later services when instances were missing before it, and waits without a limit when tolerated failures have used up the budget.",
-		"A crash loop is forgotten ten minutes after its deaths, even if no instance has lived since.",
-		"A forced release ends the minimum time of a lock, but not the delay after a restore or a lost holder.",
-	}
+	return nil
 }
 
 // Upgrade returns a cause if an upgrade is not finished.

@@ -13,10 +13,6 @@ const crashLoopsNotedEvery = 30 * time.Second
 
 // noteCrashLoops logs the crash loops that have begun or ended, so that they outlast the rows of their instances.
 func (t *Task) noteCrashLoops(ctx context.Context) {
-	if t.Log.Level() < (fsm.Op{Command: fsm.NoteCrashLoop{}}).Level() { // the command would finish the upgrade
-		return
-	}
-
 	var commands []fsm.Command
 	now := t.Log.Now()
 	t.Log.View(func(s *fsm.State) { commands = s.UnnotedCrashLoops(now) })

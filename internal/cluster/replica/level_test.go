@@ -27,18 +27,6 @@ func upgraded(t *testing.T, from int) (*cluster, *node) {
 	return c, c.leader()
 }
 
-// wantNoNewField logs a command with an optional field that is newer than the last release, and requires that it is applied without it.
-func (c *cluster) wantNoNewField(t *testing.T, n *node) {
-	t.Helper()
-	c.must(n, fsm.Op{Command: fsm.PutMapping{Name: "m", MinLevel: fsm.LevelMin}})
-	c.must(n, fsm.Op{Command: fsm.ObserveTable{Mapping: "m", Need: "a cause", Fill: true}})
-	n.View(func(s *fsm.State) {
-		if need, needed := s.NeedOf("m"); !needed || need.Fill != 0 {
-			t.Errorf("got %+v, want a need without the effect of the field that the last release cannot read", need)
-		}
-	})
-}
-
 // levelReport is a task that reports the level in use when it starts.
 type levelReport struct {
 	node   *node
@@ -154,7 +142,7 @@ func TestUpgrade_KeepsTheLevelUntilAnOperatorActs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, n := upgraded(t, fsm.LevelMin)
-			c.wantNoNewField(t, n)
+			c.must(n, fsm.Op{Command: fsm.PutMapping{Name: "m", MinLevel: fsm.LevelMin}})
 			c.stop(n)
 			c.startAll()
 			if n = c.leader(); n.Level() != fsm.LevelMin {

@@ -73,7 +73,6 @@ func TestLevel_OlderMemberGetsNeitherNewFieldsNorANewerBackup(t *testing.T) {
 	member.Version = fmt.Sprint("0.9;level=", fsm.LevelMin)
 	c.must(n, fsm.Op{Command: fsm.PutNode{Node: member}})
 
-	c.wantNoNewField(t, n)
 	var refused *replica.RefusedError
 	newFeature := fsm.Op{Command: fsm.PutMapping{Name: "new", MinLevel: fsm.Level}}
 	if _, err := n.Propose(t.Context(), newFeature); !errors.As(err, &refused) || refused.Code != replica.CodeOlderVersion {
