@@ -8,8 +8,8 @@ replace (
 )
 
 require (
-	github.com/chromedp/cdproto v0.162.8
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.11
+	github.com/chromedp/chromedp v0.25.3
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/quiescehq/quiesce v0.0.0
 	github.com/quiescehq/quiesce/client v0.0.0
