@@ -130,12 +130,11 @@
 // setting on a slow network. Observe then reconnects, while Client.Stream returns an error from Read. An instance's
 // keepalive gives up after five twelfths of its TTL, by default 4.2 s.
 //
-// A client with more than 64 waits asks about the further ones only every 20 s, and nodes of earlier releases send a
-// heartbeat only every 15 s. In those cases the client probes /healthz when a node has been silent for 2 s, and moves all
-// its waits if the probe fails. It avoids a silent node until that node answers a probe, unless no other is left. It also
-// probes a leader whose address you have not configured before it calls it. A load balancer must take a dead node out of
-// rotation by itself. Probes cannot see behind it, so there the waits beyond the first 64 and the streams of earlier nodes
-// need up to 22 s.
+// A client with more than 64 waits asks about the further ones only every 20 s. It then probes /healthz when a node has
+// been silent for 2 s, and moves all its waits if the probe fails. It avoids a silent node until that node answers a probe,
+// unless no other is left. It also probes a leader whose address you have not configured before it calls it. A load
+// balancer must take a dead node out of rotation by itself. Probes cannot see behind it, so there the waits beyond the
+// first 64 need up to 22 s.
 //
 // The client opens one connection to a node at a time. After a slow or failed handshake, or an overdue answer, it pauses
 // before the next one, for a random time that grows to a second. So behind a proxy it may notice the end of an outage that

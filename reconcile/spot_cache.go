@@ -42,7 +42,6 @@ type mappingSpotChecks struct {
 	example            *spot.Example
 	repairing          bool // the leader has asked for a reconciliation
 	exampleLogged      bool // the state has, or was asked to have, an example of a difference
-	exampleLoggedAt    time.Time
 
 	notComparable   string
 	notComparablePK []string
@@ -98,12 +97,10 @@ func (c *mappingSpotChecks) follow(now spotRecord) {
 		c.untrackedAt = time.Time{}
 		c.confirmedAt = nil
 		c.notComparable = ""
+		c.exampleLogged = now.Spotted != nil
 	}
 	if compared && now.Compared.Orphans {
 		c.untrackedOrphansAt = time.Time{}
-	}
-	if compared || time.Since(c.exampleLoggedAt) > time.Minute { // the log drops the example while a node is of an earlier release
-		c.exampleLogged = now.Spotted != nil
 	}
 	if (wasSuspended && !c.suspended) || compared {
 		c.repairing = false

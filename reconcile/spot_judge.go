@@ -263,7 +263,7 @@ func (c *mappingSpotChecks) logExample(ctx context.Context) error {
 
 	_, err := proposeOnce(ctx, c.task.Log, observe.SpotCheck(c.record.Name, spotted))
 	if err == nil {
-		c.exampleLogged, c.exampleLoggedAt = wrong, time.Now()
+		c.exampleLogged = wrong
 	}
 	return err
 }

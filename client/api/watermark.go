@@ -38,5 +38,5 @@ type Watermark struct {
 // WatermarkSource identifies the cluster whose watermarks a reader should use.
 type WatermarkSource struct {
 	Cluster   string `json:"cluster" doc:"Id of the cluster, with which its fields in the hash of watermarks begin"`
-	Published bool   `json:"published" doc:"It publishes watermarks. It does not before an upgrade is finished"`
+	Published bool   `json:"published" doc:"It publishes watermarks, as every real cluster does"`
 }

@@ -106,9 +106,8 @@ type CacheStats struct {
 	Errors  uint64 // of Redis
 	Stale   uint64 // values that were returned although they may be older than MaxStale
 
-	MemoryHits   uint64 // the part of Hits that came from the memory of the process
-	MemoryBytes  uint64 // in use now
-	MemoryResets uint64 // always 0, because the memory is never emptied
+	MemoryHits  uint64 // the part of Hits that came from the memory of the process
+	MemoryBytes uint64 // in use now
 }
 
 type counts struct{ hits, loads, direct, fills, refused, errors, stale, memoryHits atomic.Uint64 }

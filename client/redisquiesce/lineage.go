@@ -32,14 +32,12 @@ func versionOf(stored []byte) uint64 {
 		digest := sha256.Sum256(stored)
 		return binary.BigEndian.Uint64(digest[:])
 	}
-	if hasFillID(stored) {
-		return headerVersionOf(stored) ^ binary.BigEndian.Uint64(contentsOf(stored).id)
-	}
-	return headerVersionOf(stored)
-}
 
-func headerVersionOf(stored []byte) uint64 {
-	return binary.BigEndian.Uint64(stored[len(typedMarker):]) ^ binary.BigEndian.Uint64(stored[prefixBytes:])
+	version := binary.BigEndian.Uint64(stored[len(typedMarker):]) ^ binary.BigEndian.Uint64(stored[prefixBytes:])
+	if hasFillID(stored) {
+		version ^= binary.BigEndian.Uint64(contentsOf(stored).id)
+	}
+	return version
 }
 
 // lineage is what a value has inherited from the cached values that its loader has read.
@@ -206,8 +204,7 @@ func (l *lookup) isUnchanged(r *readSet) bool {
 	for _, k := range l.lineage.keys {
 		hasWholeValue := r.find(place{key: k.key}) >= 0
 		a := r.answerAt(place{key: k.key, header: !hasWholeValue})
-		isOfEarlierSDK := hasHeader(a.value) && headerVersionOf(a.value) == k.version // whose lineages ignore the ids of fills
-		if a.word != wordHit || (versionOf(a.value) != k.version && !isOfEarlierSDK) {
+		if a.word != wordHit || versionOf(a.value) != k.version {
 			return false
 		}
 	}

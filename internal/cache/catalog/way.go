@@ -31,7 +31,6 @@ type sighting struct {
 	index    uint64    // of its record then
 	tried    time.Time // when that try began
 	wanted   bool      // a caller gave up before its check had ended
-	origin   string    // the log does not keep it while a member is of an older release
 	ids      origin    // as its last complete check has read them, without the triggers
 	triggers string    // as that check has read them: see mysql.TriggerState.Created
 }
@@ -103,11 +102,11 @@ func (c *TableChecks) check(caller context.Context, listed fsm.Mapping, began ti
 		now.Checked = began
 		now.ids = origin{server: found.server, table: found.table, outbox: found.outbox}
 		now.triggers, found.triggerVersions = found.triggerVersions, ""
-		now.origin, err = c.conclude(ctx, record, before, now.Way, found)
+		err = c.conclude(ctx, record, before, now.Way, found)
 	}
 
 	if err != nil {
-		now.Way, now.origin = observe.Way{}, before.origin
+		now.Way = observe.Way{}
 		if before.index == now.index {
 			now.Way, now.ids, now.triggers = before.Way, before.ids, before.triggers
 		}
@@ -338,21 +337,16 @@ func (c *TableChecks) keptOutbox(source, former, present string) bool {
 	return slices.Contains(ids, former) && slices.Contains(ids, present)
 }
 
-// conclude logs what follows from an observation, and returns the origin to remember. Changes were missed while the
-// triggers were wrong, so a mapping needs reconciliation when they are lost, and again when they are back.
-func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before sighting, way observe.Way, found origin) (string, error) {
-	known := record.Origin
-	if before.revision == record.Revision {
-		known = cmp.Or(known, before.origin)
-	}
-
+// conclude logs what follows from an observation. Changes were missed while the triggers were wrong, so a mapping needs
+// reconciliation when they are lost, and again when they are back.
+func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before sighting, way observe.Way, found origin) error {
 	if way.Fault != "" && way.Fault != before.Fault {
 		c.logger.Warn("changes of a mapping's table are missed", "mapping", record.Name, "reason", way.Fault, "next", way.Next)
 	} else if way.Doubt != "" && way.Doubt != before.Doubt {
 		c.logger.Info("missed changes of a mapping's table would go unnoticed", "mapping", record.Name, "reason", way.Doubt, "next", way.Next)
 	}
 
-	was := parseOrigin(known)
+	was := parseOrigin(record.Origin)
 	was.outbox = record.OutboxID
 
 	// A reading can lack a table that is being truncated, and the next one must still be compared with the former id.
@@ -365,9 +359,9 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 	differs := func(a, b string) bool { return a != "" && b != "" && a != b && was.server == found.server } // failovers are judged elsewhere
 	switch {
 	case found == was || found == origin{}:
-		return known, nil
-	case found.misses() && known == "" && record.Compared == nil && mapping.SpecOf(record.Spec).Way != "":
-		return "", nil // its triggers are being created, and a fill follows
+		return nil
+	case found.misses() && record.Origin == "" && record.Compared == nil && mapping.SpecOf(record.Spec).Way != "":
+		return nil // its triggers are being created, and a fill follows
 	case found.misses():
 		command.Need = fsm.CauseDescribed.With(way.Fault)
 	case was.misses():
@@ -387,8 +381,6 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 	if found.outbox != was.outbox {
 		command.OutboxID = &found.outbox
 	}
-	if _, err := c.log.Propose(ctx, fsm.Op{Command: command}); err != nil {
-		return "", err
-	}
-	return command.Origin, nil
+	_, err := c.log.Propose(ctx, fsm.Op{Command: command})
+	return err
 }
