@@ -57,8 +57,8 @@ func GuardPrefix(prefix string) CacheOption { return func(o *cacheOptions) { o.g
 // load.
 func LeaseFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.lease = d } }
 
-// WaitFor sets how long callers wait for another process's load, or for a token, before they load the value themselves:
-// 3 s by default. A caller with a deadline waits for another process's load for at most a tenth of its time.
+// WaitFor sets how long callers wait for another process's load before one more process loads, and how long they wait for a token:
+// 3 s by default. For callers with a deadline, one more process loads after each tenth of their time, if that is sooner.
 func WaitFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.wait = d } }
 
 // LoadFor limits one load: 10 s by default. No caller's context ends a load, because others may wait for it. If a loader

@@ -100,9 +100,9 @@ type CacheStats struct {
 	Waiting int    // calls that wait for a load now
 	Hits    uint64 // values found in Redis
 	Loads   uint64 // loads with a lease
-	Direct  uint64 // loads without a lease
+	Direct  uint64 // loads without a lease of their own
 	Fills   uint64
-	Refused uint64 // loaded values that were not cached, because the key had changed or the lease had expired
+	Refused uint64 // loaded values that were not cached, because the key had changed, another load was first, or the lease had expired
 	Errors  uint64 // of Redis
 	Stale   uint64 // values that were returned although they may be older than MaxStale
 
@@ -115,7 +115,7 @@ type counts struct{ hits, loads, direct, fills, refused, errors, stale, memoryHi
 func (n *counts) addTo(app *client.App) {
 	app.Total("cache_hits", "Values that were found in Redis.", n.hits.Load)
 	app.Total("cache_loads", "Loads, with and without a lease.", func() uint64 { return n.loads.Load() + n.direct.Load() })
-	app.Total("cache_direct_loads", "Loads without a lease, whose result is not cached.", n.direct.Load)
+	app.Total("cache_direct_loads", "Loads without a lease, because Redis or the load of another instance was too slow.", n.direct.Load)
 	app.Total("cache_errors", "Commands that Redis has refused, or not answered in time.", n.errors.Load)
 }
 
@@ -190,7 +190,7 @@ func (c *Cache) Stats() CacheStats {
 }
 
 // Fetch returns the value of a key from Redis. If there is none, it calls load and caches the result for ttl.
-// Concurrent callers share one load, also between processes if it takes less than WaitFor and a tenth of the caller's time.
+// Concurrent callers share one load, also between processes. After each WaitFor, or tenth of the callers' time, one more process loads.
 // The value is never older than an Invalidate that returned before the call, in any process. Redis gets a third of the time that ctx
 // has left, and at most AnswerWithin for an answer. After that, and while Redis is down, Fetch loads, at most DirectLoads at a time.
 //

@@ -70,12 +70,14 @@ keep(2 * length)
 return {'lease', (state[1] or state[2]) and 1 or 0}`
 
 	// ARGV has the lease's id, the value and its ttl, and perhaps when its load began and how long to remember that. The write
-	// that Redis may refuse when its memory is full comes first, before anything was changed.
+	// that Redis may refuse when its memory is full comes first, before anything was changed. A reader that shares another's
+	// lease names it by its id and its end, because a repeated request can get the same id again after an invalidation.
 	fillSource = prelude + `
 local state = redis.pcall('HMGET', guard, 'l', 'x')
 local fault = failed(state)
 if fault then return fault end
-if state[1] ~= ARGV[1] or (tonumber(state[2]) or 0) <= now() then return {'refused'} end
+if not state[1] or (tonumber(state[2]) or 0) <= now() then return {'refused'} end
+if ARGV[1] ~= state[1] and ARGV[1] ~= state[1] .. '@' .. state[2] then return {'refused'} end
 local found = redis.call('TYPE', key).ok
 if found ~= 'none' and found ~= 'string' then return {'foreign'} end
 redis.call('SET', key, ARGV[2], 'PX', ARGV[3])

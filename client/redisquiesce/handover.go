@@ -37,6 +37,7 @@ type queueState struct {
 	holder       string // the id of the present lease
 	last, served ticket // the last ticket of the queue, and the last one that the value serves
 	value        string // a byte that says whether there is a value, and the value
+	sharedLease  string // if the poll has got a turn
 }
 
 // readQueueState ignores a refusal. If Redis is full or denies the queue's key, the leases still work.
@@ -45,10 +46,10 @@ func readQueueState(command *redis.Cmd) answer {
 	if isSilence(err) {
 		return answer{err: err}
 	}
-	if len(parts) < 4 {
+	if len(parts) < 5 {
 		return answer{}
 	}
-	return answer{queue: &queueState{holder: parts[0], last: parts[1], served: parts[2], value: parts[3]}}
+	return answer{queue: &queueState{holder: parts[0], last: parts[1], served: parts[2], value: parts[3], sharedLease: parts[4]}}
 }
 
 // waiter tracks a task's polls of a key's queue, while another process holds the lease.
@@ -56,7 +57,7 @@ type waiter struct {
 	polls      []poll
 	holder     string
 	holders    int
-	lastServed ticket // if the task has the lease, its load serves the tickets up to this one
+	lastServed ticket // if the task has the lease or a turn, its load serves the tickets up to this one
 }
 
 type poll struct {
@@ -107,12 +108,12 @@ func (w *waiter) isStarving(waited, loadTime time.Duration) bool {
 	return w.holders > holdersMax && waited > 2*loadTime
 }
 
-func (j *job) waitCall(t *task) scriptCall {
+func (j *job) waitCall(t *task, turnEvery time.Duration) scriptCall {
 	var first ticket
 	if len(t.waiter.polls) > 0 {
 		first = t.waiter.polls[0].ticket
 	}
-	return j.queueCall(t, "wait", first, t.leaseID(j.id), newLeaseID()[:queueIDBytes])
+	return j.queueCall(t, "wait", first, t.leaseID(j.id), newLeaseID()[:queueIDBytes], turnEvery.Microseconds())
 }
 
 func (j *job) handOverCall(t *task) scriptCall {

@@ -40,12 +40,13 @@ type job struct {
 
 	// These are guarded by Cache.mu.
 	callers   int
-	deadline  time.Time     // the earliest deadline of the callers, or zero
-	waitUntil time.Time     // for the leases of others
-	patience  time.Duration // the least of its callers, which the reads of its loader inherit
-	leased    []request     // that it is loading now
-	extra     bool          // it has a slot of the extra loads
-	keptUntil time.Time     // it goes on without callers until then
+	deadline  time.Time    // the earliest deadline of the callers, or zero
+	waitUntil time.Time    // for the leases of others
+	allowance allowance    // the least of its callers, which the reads of its loader inherit
+	leased    []request    // that it is loading now
+	turnEnds  []scriptCall // which end the turns that it has got
+	extra     bool         // it has a slot of the extra loads
+	keptUntil time.Time    // it goes on without callers until then
 }
 
 // task is the part of a job for one key. Only the job changes it, and callers read the result when the job is done.
@@ -54,6 +55,7 @@ type task struct {
 	asked  *request // by the owner; unlike the lookup, it never changes
 	next   step
 	waiter waiter
+	turn   turn
 	result result
 
 	leasedAt     time.Time // when it asked for the lease that it has got, or zero
@@ -61,7 +63,7 @@ type task struct {
 }
 
 func (c *Cache) newJob() *job {
-	j := &job{cache: c, id: newLeaseID(), began: time.Now(), waitUntil: time.Now().Add(c.o.wait), patience: endlessPatience}
+	j := &job{cache: c, id: newLeaseID(), began: time.Now(), waitUntil: time.Now().Add(c.o.wait), allowance: endlessAllowance}
 	j.done, j.markDone = context.WithCancel(context.Background())
 	j.private, j.markPrivate = context.WithCancel(context.Background())
 	j.exclusive, j.markExclusive = context.WithCancel(j.private)
@@ -252,6 +254,7 @@ func (j *job) makePrivate() {
 	j.unshare(j.tasks)
 	j.markPrivate()
 	j.releaseLeases(ended, func(string) bool { return true })
+	j.cache.runMany(ended, j.callsThatEndTurns())
 }
 
 // unshare prevents further callers from joining some tasks.

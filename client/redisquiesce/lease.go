@@ -50,7 +50,7 @@ func (j *job) run(ctx context.Context) {
 			j.lookAgain(leasing)
 		}
 
-		mayHaveArrived := j.lease(leasing, poll == 0)
+		mayHaveArrived := j.lease(leasing, poll == 0, noTurn)
 		if !j.loadAndStore(ctx) {
 			return
 		}
@@ -58,8 +58,7 @@ func (j *job) run(ctx context.Context) {
 			continue
 		}
 
-		// The pause grows with the wait, so that it adds little to a load of any length.
-		interval := pollMin + rand.N(min(pollMax, 1+time.Since(j.began)/pollPart))
+		interval := j.pollInterval()
 		if len(j.at(stepLease)) == 0 || !j.mayWait(interval) {
 			break
 		}
@@ -69,7 +68,16 @@ func (j *job) run(ctx context.Context) {
 	if len(j.at(stepLease)) > 0 {
 		j.spendPatience(time.Since(j.began))
 	}
-	j.loadDirectly(ctx)
+
+	defer j.endTurns(ctx)
+	if redisHadItsTime := leasing.Err() != nil; redisHadItsTime || j.awaitTurn(ctx) {
+		j.loadDirectly(ctx)
+	}
+}
+
+// pollInterval grows with the wait, so that it adds little to a load of any length.
+func (j *job) pollInterval() time.Duration {
+	return pollMin + rand.N(min(pollMax, 1+time.Since(j.began)/pollPart))
 }
 
 func requestsOf(tasks []*task) []request {
@@ -100,17 +108,17 @@ func (j *job) lookAgain(ctx context.Context) {
 }
 
 // lease asks once for each missing lease. It reports whether another look is worthwhile without a pause: a value has arrived, or the
-// job is going to spend time on a load.
-func (j *job) lease(ctx context.Context, isFirst bool) (mayHaveArrived bool) {
+// job is going to spend time on a load. Unless turnEvery is noTurn, it also asks for a turn for each key that another job has leased.
+func (j *job) lease(ctx context.Context, isFirst bool, turnEvery time.Duration) (mayHaveArrived bool) {
 	c := j.cache
 	for tasks := range slices.Chunk(j.at(stepLease), pipelineMax) {
 		sentAt := time.Now()
-		answers := j.askForLeases(ctx, tasks)
+		answers := j.askForLeases(ctx, tasks, turnEvery)
 		var unneeded []scriptCall
 
 		for i, t := range tasks {
-			a := answers[2*i]
-			handed, wasHanded := t.waiter.update(answers[2*i+1].queue, t.leaseID(j.id), sentAt)
+			a, queue := answers[2*i], answers[2*i+1].queue
+			handed, wasHanded := t.waiter.update(queue, t.leaseID(j.id), sentAt)
 			mayHaveArrived = mayHaveArrived || a.word == wordBehind || a.word == wordLease
 
 			switch {
@@ -129,6 +137,8 @@ func (j *job) lease(ctx context.Context, isFirst bool) (mayHaveArrived bool) {
 			case a.err != nil, t.waiter.isStarving(time.Since(j.began), t.usage.loadTime()):
 				t.next = stepLoadDirectly
 				j.redisSilent = j.redisSilent || (isFirst && isSilence(a.err))
+			case turnEvery != noTurn:
+				j.noteTurn(t, a.word, queue)
 			}
 		}
 		c.runMany(ended, unneeded)
@@ -137,7 +147,7 @@ func (j *job) lease(ctx context.Context, isFirst bool) (mayHaveArrived bool) {
 }
 
 // askForLeases returns two answers for each task: that of the lease, and that of its queue.
-func (j *job) askForLeases(ctx context.Context, tasks []*task) []answer {
+func (j *job) askForLeases(ctx context.Context, tasks []*task, turnEvery time.Duration) []answer {
 	c := j.cache
 	if ctx.Err() != nil || !c.quiet.admits() {
 		return unanswered(2*len(tasks), errSlow)
@@ -145,7 +155,7 @@ func (j *job) askForLeases(ctx context.Context, tasks []*task) []answer {
 
 	var calls, releases []scriptCall
 	for _, t := range tasks {
-		calls = append(calls, j.leaseCall(&t.request), j.waitCall(t))
+		calls = append(calls, j.leaseCall(&t.request), j.waitCall(t, turnEvery))
 		releases = append(releases, j.releaseCall(&t.request))
 	}
 
@@ -211,15 +221,8 @@ func (j *job) loadAndStore(ctx context.Context) bool {
 	c.mu.Lock()
 	j.leased = nil
 	j.unshareLocked(tasks)
-	deadline := j.deadline
 	c.mu.Unlock()
 
-	// Close waits for a detached job, and so for the release of its leases.
-	if !j.inline {
-		ctx = context.WithoutCancel(ctx)
-	}
-	ctx, cancel := redisBudgetUntil(ctx, deadline)
-	defer cancel()
 	j.store(ctx, tasks)
 	return succeeded
 }
@@ -263,7 +266,19 @@ func (j *job) load(ctx context.Context, tasks []*task, count *atomic.Uint64) boo
 }
 
 // store ends the lease of each task, and hands the results to their waiters. Redis accepts or refuses each value separately.
-func (j *job) store(ctx context.Context, tasks []*task) {
+// The last calls follow in the same round trip.
+func (j *job) store(ctx context.Context, tasks []*task, last ...scriptCall) {
+	j.cache.mu.Lock()
+	deadline := j.deadline
+	j.cache.mu.Unlock()
+
+	// Close waits for a detached job, and so for the release of its leases.
+	if !j.inline {
+		ctx = context.WithoutCancel(ctx)
+	}
+	ctx, cancel := redisBudgetUntil(ctx, deadline)
+	defer cancel()
+
 	var calls, handovers []scriptCall
 	tokenTTLs := map[string]time.Duration{}
 	for _, t := range tasks {
@@ -282,7 +297,7 @@ func (j *job) store(ctx context.Context, tasks []*task) {
 	j.cache.keepTokens(ended, tokenTTLs)
 
 	sentAt := time.Now()
-	answers := j.cache.runMany(ctx, append(calls, handovers...))
+	answers := j.cache.runMany(ctx, slices.Concat(calls, handovers, last))
 	for i, t := range tasks {
 		if answers[i].word == wordFilled {
 			t.result.storedAt = sentAt
@@ -297,7 +312,7 @@ func (t *task) hasPublicValue() bool {
 func (j *job) storeCall(t *task) scriptCall {
 	c := j.cache
 	if value, ttl := c.stored(t.result.entry); t.hasPublicValue() && ttl > 0 {
-		call := c.callOf(fill, t.slot, t.leaseID(j.id), value, ttl.Milliseconds())
+		call := c.callOf(fill, t.slot, cmp.Or(t.turn.sharedLease, t.leaseID(j.id)), value, ttl.Milliseconds())
 		if t.notBeforeMs > 0 {
 			call.args = append(call.args, t.result.loadedMs, min(ttl, t.bound.maxStale).Milliseconds())
 		}
@@ -316,13 +331,13 @@ type slotKey struct{ cache *Cache }
 
 func (c *Cache) hasSlot(ctx context.Context) bool { return ctx.Value(slotKey{c}) != nil }
 
-// loadDirectly loads the remaining tasks without leases, when a slot is free.
+// loadDirectly loads the remaining tasks without leases of their own, when a slot is free.
 func (j *job) loadDirectly(ctx context.Context) {
 	c, tasks := j.cache, j.at(stepLease, stepLoadDirectly)
 	if len(tasks) == 0 {
 		return
 	}
-	if j.unshareIfDeserted() { // nothing is stored, so only a caller could use the result
+	if j.unshareIfDeserted() { // only a caller justifies a load without a lease
 		j.outage = context.Canceled
 		return
 	}
@@ -346,7 +361,7 @@ func (j *job) loadDirectly(ctx context.Context) {
 		ctx = context.WithValue(ctx, slotKey{c}, true)
 	}
 
-	// Callers that come during the load could not use its result, unless they allow stale values.
+	// Callers that come during the load could use its result only from Redis, unless they allow stale values.
 	if tasks[0].allowStale == 0 {
 		j.unshare(tasks)
 	}

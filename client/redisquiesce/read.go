@@ -4,8 +4,8 @@ package redisquiesce
 //
 //  1. Look up (lookup.go). One round trip reads all keys, and a hit ends here. The misses go to a job (job.go), which takes the other
 //     steps (lease.go). Callers of one process that miss the same key share its job.
-//  2. Lease. The job asks Redis for a lease on each key. While another job has that lease, it polls. If Redis fails, or the wait gets
-//     too long, it loads without a lease and stores nothing. slowloader.go says how long it waits.
+//  2. Lease. The job asks Redis for a lease on each key. While another job has that lease, it polls. If the wait gets too long, one
+//     waiter at a time loads too (turn.go). If Redis fails, the job loads without a lease and stores nothing.
 //  3. Load (scope.go). The loader runs in a scope, which records its queries and its reads of other caches.
 //  4. Store. Every invalidation cancels the lease, and Redis refuses a value without one. So a value that was read before a change is
 //     never stored after it.
@@ -84,7 +84,7 @@ type reader struct {
 	hasVerdict   bool          // a loader has an error that no stale value may hide
 	lateHits     int           // keys of its last batch that others had stored meanwhile
 	redisTime    time.Duration // Redis's part of the time of this round, or 0 without a deadline
-	patience     time.Duration // how long the call may wait for other instances
+	allowance    allowance     // for its waits for other instances
 	waitUntil    time.Time     // for the leases of others, in this round
 	refreshUntil time.Time     // from then on it takes stale values; zero before it has met one
 }
@@ -171,8 +171,9 @@ func (r *reader) lookUp(ctx context.Context, lookups []lookup, entries []entry) 
 func (r *reader) load(ctx context.Context, misses []*lookup) error {
 	c := r.cache
 	first := misses[0]
-	r.patience = first.patienceIn(ctx) - time.Since(first.calledAt)
-	r.waitUntil = time.Now().Add(min(c.o.wait, r.patience))
+	r.allowance = first.allowanceIn(ctx)
+	r.allowance.patience -= time.Since(first.calledAt)
+	r.waitUntil = time.Now().Add(min(c.o.wait, r.allowance.patience))
 
 	var missing, stale []*lookup
 	for _, l := range misses {
@@ -252,7 +253,7 @@ func (r *reader) await(ctx context.Context, batch []*lookup) error {
 	tasks, jobs := c.assign(ctx, batch, own)
 	for _, j := range jobs {
 		defer j.leave(j == own)
-		j.limitWait(r.waitUntil, r.patience)
+		j.limitWait(r.waitUntil, r.allowance)
 
 		// Each caller must keep enough of its time for a load without Redis.
 		if deadline, limited := ctx.Deadline(); limited {

@@ -3,7 +3,8 @@ package redisquiesce
 // Three rules cover all slow loaders. The owner is the caller that started the load.
 //
 //  1. A request that would succeed without the cache, with a tenth of its time to spare, succeeds with it. So a caller waits for the
-//     loads of other instances for at most a tenth of its time, and then calls its own loader (patience.go).
+//     loads of other instances for at most a tenth of its time (patience.go), and then one more instance loads (turn.go). If that load
+//     hangs too, the next one begins after another tenth.
 //  2. An owner waits for its loader, so that a successful Get never leaves the owner's connection in use or broken. Nothing can show
 //     that a loader does not use that connection: it may have it from a context or a variable, and from a pool that the SDK cannot see.
 //     Only a refresh, which must not hold up a stale value, is left behind unless the instance's pools have seen it on that connection.
@@ -11,7 +12,7 @@ package redisquiesce
 //
 //	the loader                                            the outcome
 //	runs on another instance, and is fast                 1: the caller gets that value
-//	runs on another instance, and is slow or hangs        1: the caller loads by itself, and stores nothing
+//	runs on another instance, and is slow or hangs        1: one waiter loads too, and all get the first value
 //	is slower than that of another instance               2: the owner waits, and gets an error if its time is up
 //	fails or times out, and another instance has stored   2: the owner gets the failure, which may have closed its connection
 //	is interrupted on a connection older than it          2: the owner gets an error, even if the loader overlooks it

@@ -270,8 +270,8 @@ func TestFetch_AStampedeOfThreeProcessesLoadsOnce(t *testing.T) {
 	}
 }
 
-// A process that has waited long enough for another one's lease loads the value itself, and does not fill the cache.
-func TestFetch_WhoHasWaitedLongEnoughLoadsAndFillsNothing(t *testing.T) {
+// A process that has waited long enough for another one's lease loads the value itself, and the load that ends first fills the cache.
+func TestFetch_WhoHasWaitedLongEnoughLoadsAndFills(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
 	key := s.prefix + "order"
@@ -282,13 +282,13 @@ func TestFetch_WhoHasWaitedLongEnoughLoadsAndFillsNothing(t *testing.T) {
 	if got := s.fetch(other, key, row.load); got != "value" {
 		t.Errorf("got %q", got)
 	}
-	if stats := other.Stats(); stats.Direct != 1 || stats.Fills != 0 || s.do("EXISTS", key) != int64(0) {
-		t.Errorf("%+v, and the key: %v", stats, s.do("EXISTS", key))
+	if stats := other.Stats(); stats.Direct != 1 || stats.Fills != 1 || s.do("GET", key) != "value" {
+		t.Errorf("%+v, and the key: %v", stats, s.do("GET", key))
 	}
 	close(goOn)
 	s.await(held)
-	if s.do("GET", key) != "value" {
-		t.Errorf("the holder's fill: %v", s.do("GET", key))
+	if stats := holder.Stats(); stats.Refused != 1 || s.do("GET", key) != "value" {
+		t.Errorf("after the holder's load: %+v, and the key: %v", stats, s.do("GET", key))
 	}
 }
 
