@@ -453,7 +453,7 @@ func (d *delivery) doomed() (doomed []*item, pairs []rediscache.KeyPair) {
 		}
 		isDead := it.state == itemDead && it.fault.class != ClassKeyInvalid
 		isInMisfit := it.state == itemFailed && errors.Is(it.fault.cause, shard.ErrMisfit)
-		if !isDead && !isInMisfit {
+		if !isDead && (!isInMisfit || d.rule.mapping.InvalidatesOthersFields()) {
 			continue
 		}
 		doomed = append(doomed, it)

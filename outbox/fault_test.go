@@ -621,6 +621,69 @@ func TestTableChanged_InvalidatesTheKeysOfItsMappingAndRequestsAFill(t *testing.
 	w.agree(t, 2)
 }
 
+// Readers would take the rest of a hash for a hit, so where they fill it, it can only go whole or stay whole.
+func TestTableChanged_KeepsTheFieldsOfOtherProgramsInAHash(t *testing.T) {
+	t.Parallel()
+	for mode, waits := range map[mapping.Mode]bool{mapping.WriteIfPresent: true, mapping.WriteThrough: false} {
+		t.Run(string(mode), func(t *testing.T) {
+			t.Parallel()
+			w := shared(t)
+			spec := w.spec()
+			spec.Mode, spec.Encoding = mode, mapping.Hash
+			w.putMapping(t, mappingName, spec)
+			w.fill(t, 1)
+			w.redis(t, "HSET "+w.key(1)+" id 1 v former n 0 views 17")
+			has := func(field string) bool { return w.redis(t, "HEXISTS "+w.key(1)+" "+field) == ":1" }
+			observe := func(changed fsm.Cause) {
+				var record fsm.Mapping
+				w.log.View(func(s *fsm.State) { record, _ = s.Mapping(mappingName) })
+				w.log.Must(t, fsm.ObserveTable{Mapping: mappingName, Index: record.Index, Changed: changed})
+			}
+
+			observe("the table is gone")
+			w.enqueue(t, row(1))
+			task := w.task(t)
+			lead(t, task)
+			harness.Until(t, "the event is blocked or settled", func() bool {
+				_, isPending := w.log.event(row(1))
+				return !isPending || task.Share(mappingName).Blocked == outbox.BlockedTableChanged
+			})
+			if _, isPending := w.log.event(row(1)); isPending != waits || has("v") != waits || !has("views") {
+				t.Fatalf("the event is pending: %t, and the hash has its own field: %t, want %t; it has the counter: %t",
+					isPending, has("v"), waits, has("views"))
+			}
+
+			observe("")
+			if !waits {
+				w.enqueue(t, row(1)) // as the fill does
+			}
+			w.drained(t)
+			if got, want := w.redis(t, "HSTRLEN "+w.key(1)+" v"), fmt.Sprint(":", len("value 1")); got != want || !has("views") {
+				t.Errorf("when the table is back, the value has the length %s, want %s; the hash has the counter: %t", got, want, has("views"))
+			}
+		})
+	}
+}
+
+func TestTableChanged_InvalidatesAValueThatReadersFillAndNobodyShares(t *testing.T) {
+	t.Parallel()
+	w := shared(t)
+	spec := w.spec()
+	spec.Mode = mapping.WriteIfPresent
+	w.putMapping(t, mappingName, spec)
+	w.redis(t, "SET "+w.key(1)+" former")
+	var record fsm.Mapping
+	w.log.View(func(s *fsm.State) { record, _ = s.Mapping(mappingName) })
+	w.log.Must(t, fsm.ObserveTable{Mapping: mappingName, Index: record.Index, Changed: "the table is gone"})
+
+	lead(t, w.task(t))
+	w.enqueue(t, row(1))
+	w.drained(t)
+	if w.exists(t, w.key(1)) {
+		t.Errorf("the key still has %q", w.cached(t, 1))
+	}
+}
+
 func TestRepeats_LeaveTheirLastRoomToAdoptedCaches(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)

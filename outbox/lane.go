@@ -17,7 +17,7 @@ const (
 	BlockedSourceDown    = "source_down"    // the breaker of its table is not closed
 	BlockedSourceLocked  = "source_locked"  // the same, because another session holds a lock on the table
 	BlockedTargetDown    = "target_down"
-	BlockedTableChanged  = "table_changed" // keys are only invalidated; the record says how it has changed, and what to do
+	BlockedTableChanged  = "table_changed" // no value is written; the record says how it has changed, and what to do
 )
 
 // Batches are small at first, because the size of the rows is unknown. Then their size is adapted to a time that is far
@@ -86,6 +86,10 @@ func (r *run) follow(record fsm.Mapping) {
 	if err != nil {
 		l.blocked = BlockedMappingBroken
 		r.logger.Error("a mapping cannot be used; its events stay pending", "mapping", record.Name, "revision", record.Revision, "error", err)
+		return
+	}
+	if record.Changed != "" && compiled.InvalidatesOthersFields() {
+		l.blocked = BlockedTableChanged
 		return
 	}
 	l.rowsMax = min(r.cfg.BatchRowsMax, batchKeysMax/compiled.DeliveredKeysMax())

@@ -113,7 +113,7 @@ type Mapping struct {
 	Pending  int             `json:"pending" doc:"Events that are not delivered yet"`
 	Dead     int             `json:"dead" doc:"Dead letters"`
 	Index    uint64          `json:"index" doc:"Revision of its last change"`
-	Changed  string          `json:"changed,omitempty" doc:"How the table has changed so that the mapping no longer fits, and what to do; until then, changed rows only lose their keys"`
+	Changed  string          `json:"changed,omitempty" doc:"How the table has changed so that the mapping no longer fits, and what to do; until then, no value is written"`
 
 	File          string   `json:"file,omitempty" doc:"Name of the file that has declared it, with quiesce apply"`
 	FormerColumns []string `json:"former_columns,omitempty" doc:"With changed: the columns that the table had while the mapping fitted"`

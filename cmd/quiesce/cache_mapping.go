@@ -40,7 +40,7 @@ func (c *cli) mappingLs() *cobra.Command {
 			t.write(w)
 			for _, m := range mappings {
 				if m.Changed != "" {
-					fmt.Fprintf(w, "\n%s only invalidates keys: %s\n", m.Name, plain(m.Changed))
+					fmt.Fprintf(w, "\n%s writes no values: %s\n", m.Name, plain(m.Changed))
 				}
 			}
 		})
@@ -85,7 +85,7 @@ func (c *cli) mappingShow() *cobra.Command {
 func writeMapping(w io.Writer, m api.Mapping) {
 	fmt.Fprintf(w, "# %s, revision %d, %d pending, %d dead\n", m.Name, m.Revision, m.Pending, m.Dead)
 	if m.Changed != "" {
-		fmt.Fprintf(w, "# it only invalidates keys: %s\n", plain(m.Changed))
+		fmt.Fprintf(w, "# it writes no values: %s\n", plain(m.Changed))
 	}
 	text, err := toYAML(m.Spec)
 	if err != nil {

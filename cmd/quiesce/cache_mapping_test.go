@@ -20,8 +20,8 @@ func TestMapping_SaysWhatItWaitsForAndWhatItsAccountsNeed(t *testing.T) {
 		"POST /v1/mappings/broken/check": api.MappingCheck{Findings: []api.Finding{{Level: "error", Field: "table", Reason: "has no primary key"}}},
 	})
 	for line, want := range map[string]string{
-		"mapping ls":            "items only invalidates keys: " + waits.Changed,
-		"mapping show items":    "# it only invalidates keys: " + waits.Changed,
+		"mapping ls":            "items writes no values: " + waits.Changed,
+		"mapping show items":    "# it writes no values: " + waits.Changed,
 		"mapping grants items":  "TO 'quiesce_read'@'%';\nACL SETUSER quiesce on >... ~item:*\n",
 		"mapping grants rules":  "access string instead: on -@all ~a:*\n",
 		"mapping grants broken": "has no primary key",

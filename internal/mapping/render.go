@@ -206,6 +206,12 @@ func (m *Mapping) gone() content {
 	return content{Write: Write{Op: OpDel, Only: m.Removes()}}
 }
 
+// InvalidatesOthersFields reports whether [Mapping.Invalidation] also deletes fields that the mapping's writes leave to other programs.
+// Those may exist only in Redis, so a change of the table is no reason to invalidate such a key.
+func (m *Mapping) InvalidatesOthersFields() bool {
+	return m.spec.Mode == WriteIfPresent && m.spec.Encoding == Hash
+}
+
 // Invalidation returns the write that takes a row's value out of one of its keys, whether or not the row exists. In a hash that only
 // Quiesce fills, the fields of other programs remain. Where readers fill it, they would take such a rest for a hit.
 func (m *Mapping) Invalidation(key string) Write {

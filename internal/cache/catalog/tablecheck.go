@@ -248,7 +248,7 @@ func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now
 	now = c.record(record.Name)
 	switch {
 	case now.Changed != "" && now.Changed != record.Changed:
-		c.logger.Warn("a mapping does not match its table any more; changed rows only lose their keys", "mapping", record.Name, "reason", explain.Cause(now.Changed))
+		c.logger.Warn("a mapping does not match its table any more, so it writes no values", "mapping", record.Name, "reason", explain.Cause(now.Changed))
 	case now.Inactive != "" && now.Inactive != record.Inactive:
 		c.logger.Warn("some keys of an adopted cache may no longer be invalidated", "mapping", record.Name, "reason", explain.Inactive(now))
 	case record.Changed != "" && now.Changed == "":
