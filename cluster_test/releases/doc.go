@@ -21,6 +21,7 @@
 //
 //	go test ./cluster_test/releases -run TestSurface -record COMMIT
 //
-// Only the last release has a surface.txt, which lacks the names that its manual called deprecated. The tests of fsm and
-// internal/cluster/replica read the backups and folders, too. Only the tests that run a release's programs need git.
+// Only the last release has a surface.txt, which lacks the names that its manual called deprecated, and those that had no effect
+// and were in no manual. The tests of fsm and internal/cluster/replica read the backups and folders, too. Only the tests that run a
+// release's programs need git.
 package releases

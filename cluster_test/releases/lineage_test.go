@@ -64,21 +64,24 @@ func TestTyped_ValuesOfEachFormAreHitsUntilADependencyGoes(t *testing.T) {
 	hitsUntilADependencyGoes(t, server, "d2ee4c14", valuesRecordedAgain)
 	hitsUntilADependencyGoes(t, server, "a12df790", valuesRecordedAgain)
 	hitsUntilADependencyGoes(t, server, "529e82a8", valuesRecordedAgain)
+	hitsUntilADependencyGoes(t, server, "d5a4366d", valuesRecordedAgain)
 }
 
 // The loader of over_large:1 has read the later fill of large:1, so its lineage has the id of that fill.
 func TestTyped_ValueOverALargeOneIsAHitOnlyWithTheSameFill(t *testing.T) {
 	t.Parallel()
-	server := services.OwnRedis(t)
-	fillRedisAsRecorded(t, "529e82a8", server)
+	for _, commit := range []string{"529e82a8", "d5a4366d"} {
+		server := services.OwnRedis(t)
+		fillRedisAsRecorded(t, commit, server)
 
-	if got, err := (recordedValue{}).get(t, server, "over_large"); got != "over_large" || err != nil {
-		t.Errorf("got %q and the error %v, want a hit", got, err)
-	}
+		if got, err := (recordedValue{}).get(t, server, "over_large"); got != "over_large" || err != nil {
+			t.Errorf("%s: got %q and the error %v, want a hit", commit, got, err)
+		}
 
-	server.Do("RENAME", "former:large:1", "large:1")
-	if got, err := (recordedValue{}).get(t, server, "over_large"); !errors.Is(err, errLoaded) {
-		t.Errorf("over another fill: got %q and the error %v, want a miss", got, err)
+		server.Do("RENAME", "former:large:1", "large:1")
+		if got, err := (recordedValue{}).get(t, server, "over_large"); !errors.Is(err, errLoaded) {
+			t.Errorf("%s, over another fill: got %q and the error %v, want a miss", commit, got, err)
+		}
 	}
 }
 

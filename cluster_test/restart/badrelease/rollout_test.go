@@ -117,13 +117,13 @@ func TestRollout_FailsForErrorsOnlyIfTheReleaseIsToBlame(t *testing.T) {
 			former := "PROGRAM=" + harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), program)
 			w := newWorld(t, oneNode, 2, former)
 			w.serve(10)
-			w.roll(failsAThird).want(0, 2, notJudged)
-			w.roll(former).want(0, 2, notJudged)
+			w.roll(failsAThird).want(exitFailed, 1, condemned)
+			w.roll(former).want(0, 2, judged)
 		},
 		"the nodes have the last release": func(t *testing.T) {
 			w := newWorld(t, harness.Options{Nodes: 1, Binary: harness.Build(t, harness.Checkout(t, harness.LastRelease), "cmd/node")}, 2, good)
 			w.serve(10)
-			w.roll(good).want(0, 2, notJudged)
+			w.roll(good).want(0, 2, judged)
 			if lost := w.service().Drains.Lost; lost > 0 {
 				t.Errorf("%d instances were lost", lost)
 			}

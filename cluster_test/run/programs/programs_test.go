@@ -37,7 +37,7 @@ func TestPrograms_OfEarlierReleasesBuild(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	harness.Build(t, harness.Checkout(t, "51764f6"), "cmd/node")
-	harness.Build(t, harness.Checkout(t, "a12df790"), "cmd/node")
+	harness.Build(t, harness.Checkout(t, "529e82a8"), "cmd/node")
 	buildRelease(t, harness.LastRelease)
 	harness.Build(t, harness.Checkout(t, harness.LastRelease), harness.LastReleaseStaff)
 	harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), oldClient)
@@ -65,7 +65,7 @@ func TestPrograms_OfTheExtraTestsBuild(t *testing.T) {
 	harness.Build(t, "", "cmd/quiesce")
 	harness.BuildAll(t, "examples/frameworks")
 
-	buildRelease(t, "a12df790")
+	buildRelease(t, "529e82a8")
 	buildRelease(t, harness.LastRelease)
 	harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), oldClient)
 }
