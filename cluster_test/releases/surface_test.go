@@ -70,7 +70,8 @@ func surfaceOf(t *testing.T, sources string) surface {
 	return s
 }
 
-var metricRow = regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\w+) \\|([^|]*)\\|")
+// metricRow matches the name, the type and the labels of a metric. The table of an application's metrics has no column for labels.
+var metricRow = regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\w+) \\|(?:([^|\\n]*)\\|.+\\|$)?")
 
 // addMetrics adds the metrics of the manual. A test of cluster_test/deploy/monitoring holds that page to what the programs export.
 func (s surface) addMetrics(t *testing.T, sources string) {
