@@ -15,7 +15,7 @@ func TestBarrier_CoversTheEventsThatARestoreHasDropped(t *testing.T) {
 	t.Parallel()
 	w := counting.Start(t, harness.Options{Nodes: 1}, func(*harness.Cluster) {})
 	w.Counters("logged", "triggered", "adopted")
-	w.Check(w.Cache.Set(t.Context(), "adopted:1", "opaque", 0).Err())
+	w.Redis.Do("SET", "adopted:1", "opaque")
 	w.Run("cache add logged --no-schedule")
 	w.Run("cache add triggered --no-schedule --way trigger --mysql " + w.DSN)
 	w.Run("cache adopt adopted --key adopted:{id}")

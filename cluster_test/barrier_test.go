@@ -40,7 +40,7 @@ func TestBarrier_NextReadSeesTheCommitInEachKindOfCache(t *testing.T) {
 	w.Exec("CREATE TABLE part_2 LIKE part_1")
 	w.Exec("CREATE TABLE kids (id INT PRIMARY KEY, parent INT NOT NULL, n INT NOT NULL, FOREIGN KEY (parent) REFERENCES parents (id))")
 	w.Exec("INSERT INTO kids VALUES (1, 1, 0)")
-	w.Check(w.Cache.MSet(ctx, "adopted:1", "old", "orm:query:all", "old").Err())
+	w.Redis.Do("MSET", "adopted:1", "old", "orm:query:all", "old")
 	for _, command := range []string{
 		"add logged", "add triggered --way trigger --mysql " + w.DSN, "add reported --way outbox", "add prepared --way outbox",
 		"add parents --embed kids", "add parts --table part_* --key part:{id}",
@@ -69,7 +69,7 @@ func TestBarrier_NextReadSeesTheCommitInEachKindOfCache(t *testing.T) {
 			{"queried", "orm:query:all", true, plain},
 		} {
 			if c.removed {
-				w.Check(w.Cache.Set(ctx, c.key, "old", 0).Err())
+				w.Redis.Do("SET", c.key, "old")
 			}
 			c.commit(fmt.Sprintf("UPDATE %s SET n = %d", c.table, n))
 			w.Check(w.App.Barrier(ctx))

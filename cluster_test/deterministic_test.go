@@ -63,7 +63,7 @@ func TestLayers_DivergenceIsReported(t *testing.T) {
 func stateMachine(t *testing.T) (code map[string]string, look importer.Lookup) {
 	t.Helper()
 	code, exports := map[string]string{}, map[string]string{}
-	for _, p := range goList(t, ".", "-export", "-deps", "./fsm", "time", "sync", "math/rand/v2") {
+	for _, p := range goListIn(t, ".", "", "-export", "-deps", "./fsm", "time", "sync", "math/rand/v2") {
 		exports[p.ImportPath] = p.Export
 		if p.ImportPath != module+"fsm" {
 			continue

@@ -214,12 +214,18 @@ func within(path string, packages []string) bool {
 	return slices.ContainsFunc(packages, func(p string) bool { return path == p || strings.HasPrefix(path, p+"/") })
 }
 
-// goList runs go list in a folder of the repository.
+// goList runs go list in a folder of the repository, with the go.mod of its module.
 func goList(t *testing.T, folder string, arguments ...string) []listed {
+	t.Helper()
+	return goListIn(t, folder, "off", arguments...)
+}
+
+// goListIn takes the value of GOWORK. With "", the packages that were compiled for the tests are not compiled again.
+func goListIn(t *testing.T, folder, workspace string, arguments ...string) []listed {
 	t.Helper()
 	command := exec.CommandContext(t.Context(), "go", append([]string{"list", "-json=ImportPath,Dir,Export,Imports,GoFiles"}, arguments...)...)
 	command.Dir = filepath.Join("..", folder)
-	command.Env = append(os.Environ(), "GOWORK=off") // uses the go.mod of each module
+	command.Env = append(os.Environ(), "GOWORK="+workspace)
 	out := harness.Stdout(t, command)
 	var packages []listed
 	for decoder := json.NewDecoder(strings.NewReader(out)); ; {

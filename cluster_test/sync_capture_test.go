@@ -42,7 +42,7 @@ func startCaptured(t *testing.T, doublings int) *captured {
 func startCapturedWith(t *testing.T, doublings int, change func(*harness.Options)) *captured {
 	t.Helper()
 	cache := services.OwnRedis(t)
-	w := &captured{T: t, dsn: services.Own(t).MySQLDSN, cache: cache.Client}
+	w := &captured{T: t, dsn: services.Own(t).MySQLDSN, cache: services.GoRedis(cache)}
 	var err error
 	if w.db, err = sql.Open("mysql", w.dsn); err != nil {
 		t.Fatal(err)

@@ -109,7 +109,7 @@ func TestWatermark_BoundsTheAgeWhileNothingIsDelivered(t *testing.T) {
 	w.Run("cache rm written --yes")
 	harness.Until(t, "the end of one watermark", func() bool { return ageByTheManual(w, t, "written") > time.Hour })
 	w.Run("uninstall --yes")
-	if left := w.Cache.HGetAll(t.Context(), api.WatermarksKey).Val(); len(left) > 0 {
+	if left := services.GoRedis(w.Redis).HGetAll(t.Context(), api.WatermarksKey).Val(); len(left) > 0 {
 		t.Errorf("Redis still has %v", left)
 	}
 }
@@ -135,6 +135,6 @@ func TestWatermark_OfARedisClusterIsThatOfItsOldestPrimary(t *testing.T) {
 	c.Nodes[0].Kill()
 	harness.Until(t, "a hit", reader.hits)
 	other := servers.Primaries[(servers.Owner(api.WatermarksKey)+1)%len(servers.Primaries)]
-	other.Do("DEL", other.Client.Keys(t.Context(), "*watermarks").Val()[0]) // as after a dump from before the cache
+	other.Do("DEL", other.Keys("*watermarks")[0]) // as after a dump from before the cache
 	harness.Until(t, "a load", func() bool { return !reader.hits() })
 }

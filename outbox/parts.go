@@ -75,9 +75,9 @@ func (p Parts) sourceOf(m fsm.Mapping) Source {
 }
 
 // Redis returns a Target that uses a [rediscache.Target].
-func Redis(target *rediscache.Target) Target { return redisTarget{target} }
+func Redis(target rediscache.Target) Target { return redisTarget{target} }
 
-type redisTarget struct{ *rediscache.Target }
+type redisTarget struct{ rediscache.Target }
 
 // Begin returns nil with an error: a nil pointer in an interface would not be nil.
 func (t redisTarget) Begin(ctx context.Context, keys []string, lastToken uint64) (Batch, error) {

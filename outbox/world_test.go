@@ -42,7 +42,7 @@ type world struct {
 	addr    string // of Redis
 	dsn     string
 	source  *mysql.Source
-	target  *rediscache.Target
+	target  rediscache.Target
 	prefix  string
 	cfg     outbox.Config
 	servers outbox.Parts

@@ -15,7 +15,7 @@ type beforeSweep struct {
 	run func()
 }
 
-func (s beforeSweep) BeginSweep(ctx context.Context) (*rediscache.Sweep, error) {
+func (s beforeSweep) BeginSweep(ctx context.Context) (rediscache.Sweep, error) {
 	s.run()
 	return s.Target.BeginSweep(ctx)
 }

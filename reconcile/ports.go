@@ -34,7 +34,7 @@ type Target interface {
 	// IsSaturated reports whether the target works nearly all the time, so that its latency is not taken for distance.
 	IsSaturated(ctx context.Context) bool
 	Identity(ctx context.Context) (rediscache.Identity, error)
-	BeginSweep(ctx context.Context) (*rediscache.Sweep, error)
+	BeginSweep(ctx context.Context) (rediscache.Sweep, error)
 }
 
 // Acknowledgements is the outbox's memory of recent deliveries.

@@ -38,7 +38,7 @@ type world struct {
 	t       testing.TB
 	db      *sql.DB
 	source  *mysql.Source
-	target  *rediscache.Target
+	target  rediscache.Target
 	cache   *cache
 	log     testLog
 	memory  *memory

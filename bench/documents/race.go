@@ -80,7 +80,7 @@ func (s *shop) bare(orders int, token uint64) time.Duration {
 	return time.Since(began)
 }
 
-func write(ctx context.Context, source *mysql.Source, target *rediscache.Target, m *mapping.Mapping, tuples [][]string, token uint64) error {
+func write(ctx context.Context, source *mysql.Source, target rediscache.Target, m *mapping.Mapping, tuples [][]string, token uint64) error {
 	batch, err := target.Begin(ctx, []string{m.Key(tuples[0])})
 	if err != nil {
 		return err

@@ -74,7 +74,7 @@ func (b *bench) startTargetTurn(t harness.T, name, node string, isCluster bool) 
 		options.Settings = map[string]string{"targets": fmt.Sprintf("{cache: {kind: cluster, addrs: [%q]}}", servers.Addrs[0])}
 	} else {
 		server := services.OwnRedis(t)
-		x.primaries, x.keys, options.Redis = []*services.RedisServer{server}, server.Client, server.Addr
+		x.primaries, x.keys, options.Redis = []*services.RedisServer{server}, services.GoRedis(server), server.Addr
 	}
 
 	x.nodes = b.startNodes(t, options)

@@ -99,7 +99,7 @@ func fill(ctx context.Context, client *redis.Client, keys []string) error {
 	return nil
 }
 
-func sweep(ctx context.Context, target *rediscache.Target, want int) error {
+func sweep(ctx context.Context, target rediscache.Target, want int) error {
 	s, err := target.BeginSweep(ctx)
 	if err != nil {
 		return err

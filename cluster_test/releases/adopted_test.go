@@ -78,7 +78,7 @@ func TestFolder_NodeTakesOverTheEpochAndTheRepeatsOfARelease(t *testing.T) {
 	t.Parallel()
 	pair, cache := services.Require(t), services.OwnRedis(t)
 	db := fillAsRecorded(t, "e30e4970", pair.MySQLDSN, cache)
-	epochKeys := cache.Client.Keys(t.Context(), "qg:marker:epoch:*").Val()
+	epochKeys := cache.Keys("qg:marker:epoch:*")
 	if len(epochKeys) != 1 {
 		t.Fatalf("the release has left the epochs %q", epochKeys)
 	}
@@ -90,12 +90,12 @@ func TestFolder_NodeTakesOverTheEpochAndTheRepeatsOfARelease(t *testing.T) {
 	must(t, err)
 	harness.Until(t, "the change has reached Redis, and the repeats are delivered", func() bool {
 		repeats, _ := stateOf(t, c).Repeats("authors")
-		return repeats == 0 && strings.Contains(cache.Client.Get(t.Context(), "books:1").Val(), "Fourth")
+		return repeats == 0 && strings.Contains(cache.Get("books:1"), "Fourth")
 	})
 	if cache.Do("EXISTS", ":1:author:1") != int64(0) {
 		t.Error("the key of the slow reader has stayed")
 	}
-	if now := cache.Client.Keys(t.Context(), "qg:marker:epoch:*").Val(); len(now) != 1 || cache.Do("HGET", now[0], "e") == epoch {
+	if now := cache.Keys("qg:marker:epoch:*"); len(now) != 1 || cache.Do("HGET", now[0], "e") == epoch {
 		t.Errorf("the epoch %v of the release has not ended; the keys are %q", epoch, now)
 	}
 }

@@ -116,7 +116,7 @@ func TestFolder_NodeRemembersTheDeclaredKeysOfARelease(t *testing.T) {
 
 	services.Exec(t, db, "UPDATE late_rechecked SET title = 'Third' WHERE id = 2")
 	harness.Until(t, "the change has reached Redis", func() bool {
-		return strings.Contains(cache.Client.Get(t.Context(), "late_rechecked:2").Val(), "Third")
+		return strings.Contains(cache.Get("late_rechecked:2"), "Third")
 	})
 	hasRespelledCache(t, stateOf(t, c), prefixInLog)
 

@@ -24,7 +24,7 @@ func TestInMemory_TellsTheFillsOfAReleaseApartByTheirHeaders(t *testing.T) {
 			commit, name, _ := strings.Cut(recorded, "/")
 			server := services.OwnRedis(t)
 			fillRedisAsRecorded(t, commit, server)
-			cache, err := redisquiesce.NewCache(server.Client, redisquiesce.AnswerWithin(time.Minute), redisquiesce.InMemory(1<<20))
+			cache, err := redisquiesce.NewCache(services.GoRedis(server), redisquiesce.AnswerWithin(time.Minute), redisquiesce.InMemory(1<<20))
 			must(t, err)
 			defer cache.Close()
 
@@ -46,7 +46,7 @@ func TestInMemory_TellsTheFillsOfAReleaseApartByTheirHeaders(t *testing.T) {
 			harness.Until(t, "a read fetches only the header", func() bool {
 				server.Do("CONFIG", "RESETSTAT")
 				reads("first ")
-				commands := server.Client.Info(t.Context(), "commandstats").Val()
+				commands := services.GoRedis(server).Info(t.Context(), "commandstats").Val()
 				return strings.Contains(commands, "cmdstat_getrange:") && !strings.Contains(commands, "cmdstat_get:")
 			})
 

@@ -110,7 +110,7 @@ func hitsUntilADependencyGoes(t *testing.T, server *services.RedisServer, commit
 
 // get reads through a cache that is not attached to an instance, so that the age of the recording does not count.
 func (v recordedValue) get(t *testing.T, server *services.RedisServer, name string) (string, error) {
-	cache, err := redisquiesce.NewCache(server.Client, redisquiesce.AnswerWithin(time.Minute))
+	cache, err := redisquiesce.NewCache(services.GoRedis(server), redisquiesce.AnswerWithin(time.Minute))
 	must(t, err)
 	defer cache.Close()
 

@@ -80,7 +80,7 @@ func TestFolder_NodeTakesOverTheMigratedCachesOfARelease(t *testing.T) {
 		services.Exec(t, db, "UPDATE "+table+" SET title = 'Third' WHERE id = 2")
 	}
 	harness.Until(t, "the changes have reached Redis", func() bool {
-		isWritten := strings.Contains(cache.Client.Get(t.Context(), "late_rechecked:2").Val(), "Third")
+		isWritten := strings.Contains(cache.Get("late_rechecked:2"), "Third")
 		return isWritten && cache.Do("EXISTS", "late_inactive:2", "late_rekeyed:2") == int64(0)
 	})
 

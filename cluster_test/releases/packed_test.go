@@ -120,7 +120,7 @@ func TestFolder_NodeTakesOverThePackedRepeatsAndTheWatermarksOfARelease(t *testi
 // watermarkOf returns the watermark of a cache in a Redis that only one cluster uses.
 func watermarkOf(t *testing.T, server *services.RedisServer, cache string) api.Watermark {
 	t.Helper()
-	fields := server.Client.HGetAll(t.Context(), api.WatermarksKey).Val()
+	fields := services.GoRedis(server).HGetAll(t.Context(), api.WatermarksKey).Val()
 	delete(fields, api.UnconfirmedField)
 	values := slices.Collect(maps.Values(fields))
 	if len(values) != 1 {
@@ -136,7 +136,7 @@ func TestTyped_DependentValueOfAReleaseIsAHitUntilItsTokenGoes(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
 	fillRedisAsRecorded(t, "70544487", server)
-	cache, err := redisquiesce.NewCache(server.Client, redisquiesce.AnswerWithin(time.Minute))
+	cache, err := redisquiesce.NewCache(services.GoRedis(server), redisquiesce.AnswerWithin(time.Minute))
 	must(t, err)
 	defer cache.Close()
 

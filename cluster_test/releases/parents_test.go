@@ -111,7 +111,7 @@ func TestFolder_NodeFinishesTheFanOutsAndRemovesTheResidueOfARelease(t *testing.
 	t.Parallel()
 	pair, cache := services.Own(t), services.OwnRedis(t)
 	db := fillAsRecorded(t, "7249c6a6", pair.MySQLDSN, cache)
-	get := func(key string) string { return cache.Client.Get(t.Context(), key).Val() }
+	get := func(key string) string { return cache.Get(key) }
 	awaitValue := func(key, want string) {
 		harness.Until(t, key+" holds "+want, func() bool { return get(key) == want })
 	}
@@ -131,7 +131,7 @@ func TestFolder_NodeFinishesTheFanOutsAndRemovesTheResidueOfARelease(t *testing.
 	awaitValue("late_post:1099", "") // the last child of the changed parent
 	for _, key := range []string{"late_cards:1", "late_badges:1"} {
 		harness.Until(t, key+" is a hash without residue", func() bool {
-			return reflect.DeepEqual(cache.Client.HGetAll(t.Context(), key).Val(), map[string]string{"id": "1", "name": "Al"})
+			return reflect.DeepEqual(services.GoRedis(cache).HGetAll(t.Context(), key).Val(), map[string]string{"id": "1", "name": "Al"})
 		})
 	}
 

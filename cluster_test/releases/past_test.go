@@ -77,7 +77,7 @@ func TestFolder_CacheOfAReleaseKeepsAColumnThatLooksSecret(t *testing.T) {
 
 	services.Exec(t, db, "UPDATE late_users SET title = 'Third' WHERE id = 2")
 	harness.Until(t, "the changed row is in Redis with all its columns", func() bool {
-		return cache.Client.Get(t.Context(), "late_users:2").Val() == `{"id":2,"title":"Third","password_hash":"hash-2"}`
+		return cache.Get("late_users:2") == `{"id":2,"title":"Third","password_hash":"hash-2"}`
 	})
 }
 

@@ -75,7 +75,7 @@ func TestFolder_NodeTakesOverTheShardsAndTheClaimsOfARelease(t *testing.T) {
 	t.Parallel()
 	pair, cache := services.Own(t), services.OwnRedis(t)
 	db := fillAsRecorded(t, "ef3ac436", pair.MySQLDSN, cache)
-	get := func(key string) string { return cache.Client.Get(t.Context(), key).Val() }
+	get := func(key string) string { return cache.Get(key) }
 	released := get("sale:2")
 	if cache.Do("DEL", "sale:2") != int64(1) {
 		t.Fatal("the release has not left the key sale:2")

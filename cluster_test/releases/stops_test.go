@@ -84,7 +84,7 @@ func TestFolder_CacheThatWaitedInAReleaseIsFilledAfterTheRollback(t *testing.T) 
 	services.Exec(t, db, "ALTER TABLE late_waiting MODIFY price DOUBLE")
 	want := []any{`{"id":1,"price":8}`, nil, `{"id":3,"price":7}`}
 	harness.Until(t, "the keys are equal to the rows", func() bool {
-		return slices.Equal(cache.Client.MGet(t.Context(), "late_waiting:1", "late_waiting:2", "late_waiting:3").Val(), want)
+		return slices.Equal(services.GoRedis(cache).MGet(t.Context(), "late_waiting:1", "late_waiting:2", "late_waiting:3").Val(), want)
 	})
 }
 

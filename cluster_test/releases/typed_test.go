@@ -35,7 +35,7 @@ func TestTyped_ValuesOfAReleaseAreHits(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
 	fillRedisAsRecorded(t, "7249c6a6", server)
-	cache, err := redisquiesce.NewCache(server.Client, redisquiesce.AnswerWithin(time.Minute))
+	cache, err := redisquiesce.NewCache(services.GoRedis(server), redisquiesce.AnswerWithin(time.Minute))
 	must(t, err)
 	defer cache.Close()
 	load := func(context.Context, int) (post, error) { return post{}, errors.New("the stored value was a miss") }

@@ -65,7 +65,7 @@ func resumeServers(t *testing.T, c *harness.Cluster) {
 func deliversAndReconciles(t *testing.T, c *harness.Cluster, server *services.RedisServer, cache string) {
 	const exitDifferent = 65
 	key := cache + ":1"
-	isCorrect := func() bool { return strings.Contains(server.Client.Get(t.Context(), key).Val(), `"First"`) }
+	isCorrect := func() bool { return strings.Contains(server.Get(key), `"First"`) }
 
 	server.Do("SET", key, `{"id":1}`)
 	events := map[string]any{"events": []any{map[string]any{"mapping": cache, "pk": []int{1}}}}

@@ -108,7 +108,7 @@ type onceServers struct {
 	sample  []string // keys of one row
 	forms   *forms.Rules
 	source  *mysql.Source
-	target  *rediscache.Target
+	target  rediscache.Target
 	redisDB int
 }
 

@@ -32,7 +32,7 @@ func TestCache_AnswersFromMemoryUntilQuiesceWrites(t *testing.T) {
 			return err == nil
 		})
 	}
-	cache := New(server.Client, "orders:")
+	cache := New(services.GoRedis(server), "orders:")
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { cache.Run(ctx) })
@@ -46,7 +46,7 @@ func TestCache_AnswersFromMemoryUntilQuiesceWrites(t *testing.T) {
 			return got == want && (want == "" || server.Info("commandstats", "cmdstat_get") == before)
 		})
 	}
-	server.Client.Get(ctx, "so that the server counts GET")
+	services.GoRedis(server).Get(ctx, "so that the server counts GET")
 	deliver("first")
 	holds("first")
 	deliver("second")

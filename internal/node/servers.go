@@ -30,7 +30,7 @@ type servers struct {
 	readers  map[string]*mysql.SharedReader // of each source's transactions
 	outboxes map[string]*mysql.OutboxSource // for sources with an account for it
 	horizons map[string]repeat.Source
-	targets  map[string]*rediscache.Target
+	targets  map[string]rediscache.Target
 	shards   *shard.Reader // reads from the sources; set with the tasks
 	cfg      config.Config
 
@@ -40,7 +40,7 @@ type servers struct {
 
 func openServers(cfg config.Config) (*servers, error) {
 	p := &servers{sources: map[string]*mysql.Source{}, readers: map[string]*mysql.SharedReader{}, outboxes: map[string]*mysql.OutboxSource{},
-		targets: map[string]*rediscache.Target{}, cfg: cfg, joined: config.Joined(cfg.Sources), sharedReaders: map[string]*mysql.SharedReader{}}
+		targets: map[string]rediscache.Target{}, cfg: cfg, joined: config.Joined(cfg.Sources), sharedReaders: map[string]*mysql.SharedReader{}}
 	for _, name := range slices.Sorted(maps.Keys(p.joined)) {
 		c := p.joined[name]
 		source, err := openSource(name, c)
@@ -193,7 +193,7 @@ func (p *servers) Target(ctx context.Context, name string) (api.Server, bool) {
 const redisFull = "Redis has used over 90 % of its maxmemory, so Quiesce adds no keys; give it more memory"
 
 // isFull leaves out a Redis that evicts keys to make room, because being full is its normal state.
-func isFull(t *rediscache.Target, id rediscache.Identity) bool {
+func isFull(t rediscache.Target, id rediscache.Identity) bool {
 	headroom, limited := id.Room()
 	return limited && headroom == 0 && !id.EvictsAnyKey() && !t.MayEvict()
 }

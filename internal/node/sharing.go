@@ -19,7 +19,7 @@ const listWarningLasts = 28 * time.Hour
 type sharing struct {
 	claims  *claim.Keeper
 	prober  *reach.Prober
-	targets map[string]*rediscache.Target
+	targets map[string]rediscache.Target
 
 	configFile string
 	compiled   *mapping.Cache // with which deliveries and reconciliations render values

@@ -198,7 +198,7 @@ func (w *wiring) openReconciler() (err error) {
 	w.reconciler, err = reconcile.New(w.servers.cfg.Reconciliations(), reconcile.Parts{
 		Log:             w.log,
 		Sources:         each(w.servers.sources, func(s *mysql.Source) reconcile.Source { return s }),
-		Targets:         each(w.servers.targets, func(t *rediscache.Target) reconcile.Target { return t }),
+		Targets:         each(w.servers.targets, func(t rediscache.Target) reconcile.Target { return t }),
 		Shards:          w.servers.shards,
 		Acknowledged:    w.delivery,
 		Relays:          w.readers,
@@ -236,7 +236,7 @@ func (w *wiring) openCacheAside() {
 // openScan builds the scan from which the spot checks and the scout take the keys of each target.
 func (w *wiring) openScan() {
 	w.scan = &keyscan.Task{
-		Targets:  each(w.servers.targets, func(t *rediscache.Target) rediscache.Sweeper { return t }),
+		Targets:  each(w.servers.targets, func(t rediscache.Target) rediscache.Sweeper { return t }),
 		Trailing: w.reconciler.SpotReaders,
 		Leading: func(ctx context.Context, target string) []keyscan.Reader {
 			return append(w.scout.Readers(ctx, target), w.reconciler.SampleReaders(target)...)
@@ -251,7 +251,7 @@ func (w *wiring) openFailover() (err error) {
 		Log:           w.log,
 		Logger:        w.logger,
 		Sources:       each(w.servers.sources, func(s *mysql.Source) failover.Source { return s }),
-		Targets:       each(w.servers.targets, func(t *rediscache.Target) failover.Target { return t }),
+		Targets:       each(w.servers.targets, func(t rediscache.Target) failover.Target { return t }),
 		Memory:        w.delivery,
 		Incidents:     w.incidents,
 		Offers:        w.freshness,

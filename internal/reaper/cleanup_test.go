@@ -35,7 +35,7 @@ func newCache(t testing.TB) *cache {
 	return c
 }
 
-func (c *cache) dial(addr string) *rediscache.Target {
+func (c *cache) dial(addr string) rediscache.Target {
 	c.Helper()
 	target, err := rediscache.Open(rediscache.Config{Name: "cache", Addr: addr})
 	if err != nil {

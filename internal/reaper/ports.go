@@ -41,9 +41,9 @@ type Sweep interface {
 }
 
 // Redis returns a Target that uses a [rediscache.Target].
-func Redis(target *rediscache.Target) Target { return redisTarget{target} }
+func Redis(target rediscache.Target) Target { return redisTarget{target} }
 
-type redisTarget struct{ *rediscache.Target }
+type redisTarget struct{ rediscache.Target }
 
 // BeginSweep returns nil with an error: a nil pointer in an interface would not be nil.
 func (t redisTarget) BeginSweep(ctx context.Context) (Sweep, error) {

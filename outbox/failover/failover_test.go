@@ -115,7 +115,7 @@ type world struct {
 	own  *services.Instance
 	task *Task
 
-	target *rediscache.Target
+	target rediscache.Target
 	looks  atomic.Int64
 }
 
@@ -191,7 +191,7 @@ func (w *world) looked() {
 
 // counted counts how often the task reads the target's state.
 type counted struct {
-	*rediscache.Target
+	rediscache.Target
 	looks *atomic.Int64
 }
 

@@ -28,7 +28,7 @@ func (w *marked) vouch(moment time.Time) {
 
 func watermarkIn(server *services.RedisServer, key string) int64 {
 	var marks api.Watermarks
-	_ = json.Unmarshal([]byte(server.Client.HGet(context.Background(), key, "solo/cache").Val()), &marks)
+	_ = json.Unmarshal([]byte(server.HGet(key, "solo/cache")), &marks)
 	return marks.Caches["pages"].AsOfMs
 }
 

@@ -185,7 +185,7 @@ func TestAdd_SecondServersWorkAndUninstallRemovesAll(t *testing.T) {
 	}
 	var tables int
 	must(t, u.db.QueryRow(`SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_NAME LIKE 'quiesce\_%'`).Scan(&tables))
-	if keys := u.redis.Client.Info(t.Context(), "keyspace").Val(); tables+u.accounts() > 0 || strings.Contains(keys, "keys=") {
+	if keys := u.redis.Do("INFO", "keyspace").(string); tables+u.accounts() > 0 || strings.Contains(keys, "keys=") {
 		t.Errorf("%d tables, %d accounts and these keys are left: %s", tables, u.accounts(), keys)
 	}
 }

@@ -39,7 +39,7 @@ func TestRepair_HidesATokenThatTheStatusHides(t *testing.T) {
 
 	// This token fits into a key, whose value is wrong.
 	u.exec(`DELETE FROM shop.logins; INSERT INTO shop.logins VALUES (8, 's3cret', 0)`)
-	harness.Eventually(t, harness.ReadyWithin, "the key", func() error { return u.redis.Client.Get(t.Context(), "logins:8:s3cret").Err() })
+	harness.Until(t, "the key exists", func() bool { return u.redis.Get("logins:8:s3cret") != "" })
 	u.redis.Do("SET", "logins:8:s3cret", `{"owner":8,"token":"s3cret","v":5}`)
 	for _, command := range []string{"cache repair --dry-run logins -o json", "cache repair logins", "cache add logins --ttl 2h --dry-run"} {
 		if out, _ := u.Try(t, "quiesce "+command); strings.Contains(out, "s3cret") || !strings.Contains(out, "logins") {
@@ -59,7 +59,7 @@ func TestCacheAdd_CopiesASecretOnlyIfItIsNamed(t *testing.T) {
 	holds := func(want string) {
 		t.Helper()
 		u.await("quiesce cache wait", 0)
-		if got := u.redis.Client.Get(t.Context(), "users:1").Val(); got != want {
+		if got := u.redis.Get("users:1"); got != want {
 			t.Fatalf("users:1 is %s, want %s", got, want)
 		}
 	}

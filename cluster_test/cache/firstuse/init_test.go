@@ -149,7 +149,7 @@ func TestInit_GrantsFurtherDatabases(t *testing.T) {
 	u.exec("INSERT INTO us.orders VALUES (1, 'chair'); INSERT INTO eu_2.orders VALUES (1, 'desk'); UPDATE shop.orders SET item = 'bed'")
 	for name, item := range map[string]string{"us": "chair", "eu": "desk"} {
 		u.want("quiesce cache wait "+name, 0)
-		if got := u.redis.Client.Get(t.Context(), name+":1").Val(); !strings.Contains(got, item) {
+		if got := u.redis.Get(name + ":1"); !strings.Contains(got, item) {
 			t.Errorf("%s has %q", name, got)
 		}
 	}

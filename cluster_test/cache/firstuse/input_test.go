@@ -105,7 +105,7 @@ func TestInit_RefusesAPasswordThatItCannotStoreBeforeItCreatesAnything(t *testin
 	t.Parallel()
 	u := newUser(t)
 	for _, unfit := range []string{`ab #cd`, `"abc"`, `abc `} {
-		must(t, u.redis.Client.Do(t.Context(), "ACL", "SETUSER", "default", ">"+unfit).Err())
+		u.redis.Do("ACL", "SETUSER", "default", ">"+unfit)
 		u.want(`QUIESCE_REDIS_PASSWORD='`+unfit+`' quiesce-node init made --yes --mysql "$M" --redis "$CACHE" --port `+freePort(t), 64, "cannot hold")
 	}
 

@@ -197,7 +197,7 @@ func TestFlush_IsRepairedWhileRowsChangeAndTheLeaderIsKilled(t *testing.T) {
 
 	// One cache is empty, and the other one has a stale key and a key without a row.
 	cache.Do("EVAL", `redis.call('FLUSHALL') return redis.call('MSET', 'restored:3000', '{"id":3000,"v":9}', 'restored:9999', '{"id":9999,"v":0}')`, 0)
-	harness.Until(t, "the backfill has begun", func() bool { return cache.Client.Exists(t.Context(), "emptied:1").Val() == 1 })
+	harness.Until(t, "the backfill has begun", func() bool { return cache.Exists("emptied:1") == 1 })
 	former := c.Leader()
 	for step := 1; step <= 200; step++ {
 		if step == 20 {
@@ -214,7 +214,7 @@ func TestFlush_IsRepairedWhileRowsChangeAndTheLeaderIsKilled(t *testing.T) {
 		if err := c.WaitCache(table, time.Minute); err != nil {
 			t.Fatal(err)
 		}
-		if keys := cache.Client.Keys(t.Context(), table+":*").Val(); len(keys) != rows-200 {
+		if keys := cache.Keys(table + ":*"); len(keys) != rows-200 {
 			t.Errorf("cache %s has %d keys, want %d", table, len(keys), rows-200)
 		}
 		for id := 1; id <= rows; id++ {
@@ -225,7 +225,7 @@ func TestFlush_IsRepairedWhileRowsChangeAndTheLeaderIsKilled(t *testing.T) {
 			case isChanged && id%14 == 1:
 				want = ""
 			}
-			if got := cache.Client.Get(t.Context(), fmt.Sprint(table, ":", id)).Val(); got != want {
+			if got := cache.Get(fmt.Sprint(table, ":", id)); got != want {
 				t.Fatalf("%s:%d has %q, want %q", table, id, got, want)
 			}
 		}

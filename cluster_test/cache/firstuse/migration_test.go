@@ -30,7 +30,7 @@ func (u *user) wantWithout(script string, code int, parts ...string) {
 
 func (u *user) wantValue(key, want string) {
 	u.t.Helper()
-	if got := u.redis.Client.Get(u.t.Context(), key).Val(); got != want {
+	if got := u.redis.Get(key); got != want {
 		u.t.Fatalf("%s has %q, want %q", key, got, want)
 	}
 }
@@ -154,7 +154,7 @@ func TestAdd_ARowWithOnlyNullsIsNoLackOfMemory(t *testing.T) {
 }
 
 func (u *user) usedMemory() int {
-	bytes, err := strconv.Atoi(u.redis.Client.InfoMap(u.t.Context(), "memory").Item("Memory", "used_memory"))
+	bytes, err := strconv.Atoi(u.redis.Info("memory", "used_memory"))
 	must(u.t, err)
 	return bytes
 }

@@ -3,6 +3,7 @@ package firstuse
 import (
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -113,9 +114,9 @@ func (m *team) expected() map[string]string {
 }
 
 func (m *team) held(key string) string {
-	value, err := m.redis.Client.Get(m.t.Context(), key).Result()
-	if err != nil {
-		return fmt.Sprint("hash", m.redis.Client.HGetAll(m.t.Context(), key).Val())
+	value := m.redis.Get(key)
+	if value == "" {
+		return fmt.Sprint("hash", m.redis.HGetAll(key))
 	}
 	var fields map[string]any
 	if json.Unmarshal([]byte(value), &fields) != nil {
@@ -129,7 +130,7 @@ func (m *team) held(key string) string {
 func (m *team) compare() error {
 	want, got := m.expected(), map[string]string{}
 	status := m.Must(m.t, "quiesce cache status")
-	for _, key := range m.redis.Client.Keys(m.t.Context(), "*").Val() {
+	for _, key := range m.redis.Keys("*") {
 		prefix, _, _ := strings.Cut(key, ":")
 		isFormer := strings.Contains(status, "former keys "+prefix+":") && !strings.HasPrefix(m.file.key, prefix+":")
 		if want[key] != "" || prefix != "qg" && !isFormer {
@@ -218,7 +219,10 @@ func TestApply_OtherProgramsKeepTheirFieldsAndKeys(t *testing.T) {
 		m.redis.Do("HSET", "u:9", "fax", "theirs", "visits", 7)
 		m.exec("UPDATE shop.users SET name = UUID()")
 		m.Must(t, "quiesce cache wait")
-		return m.redis.Client.HGet(t.Context(), "u:9", "fax").Err()
+		if m.redis.HGet("u:9", "fax") == "" {
+			return errors.New("the hash u:9 has lost the field fax")
+		}
+		return nil
 	})
 	m.want("quiesce cache add users --encoding json", 1, "u:9 holds a Redis hash")
 
@@ -227,7 +231,7 @@ func TestApply_OtherProgramsKeepTheirFieldsAndKeys(t *testing.T) {
 	m.want("quiesce cache wait && quiesce cache add users --key 'user:{id}'", 0)
 	m.want(`eval "$(quiesce cache status | grep -o 'quiesce cleanup new.* --yes')"`, 0)
 	m.await("! quiesce cache status | grep former", 0)
-	if left := m.redis.Client.Keys(t.Context(), "u:*").Val(); len(left) != 1 || m.held("u:9") != "hashmap[fax:theirs visits:7]" {
+	if left := m.redis.Keys("u:*"); len(left) != 1 || m.held("u:9") != "hashmap[fax:theirs visits:7]" {
 		t.Errorf("%q are left, and u:9 is %s", left, m.held("u:9"))
 	}
 }

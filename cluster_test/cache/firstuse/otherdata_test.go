@@ -10,7 +10,7 @@ import (
 // hasKeys requires that exactly as many of some keys exist.
 func (u *user) hasKeys(want int64, keys ...string) {
 	u.t.Helper()
-	if got := u.redis.Client.Exists(u.t.Context(), keys...).Val(); got != want {
+	if got := u.redis.Exists(keys...); got != want {
 		u.t.Fatalf("%d of the keys %q exist, want %d", got, keys, want)
 	}
 }

@@ -182,7 +182,7 @@ func (s searcher) planAndAdd() {
 	s.run("quiesce cache add sessions")
 	s.run("quiesce cache add users --embed logins", "logins.token is left out", "Ada")
 	s.run("quiesce cache add countries", `{"code":"pear1","value":"pear"}`)
-	s.search("the key users:1", s.redis.Client.Get(s.t.Context(), "users:1").Val())
+	s.search("the key users:1", s.redis.Get("users:1"))
 
 	// This secret has no mask, as in a cache that was declared when it counted as harmless.
 	s.Write(s.t, "codes.yaml", `{source: main, table: sms_codes, target: cache, key: "sms:{id}", primary_key: [id], mode: write_through,

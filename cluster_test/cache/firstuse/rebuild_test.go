@@ -26,7 +26,7 @@ func TestRebuiltDatabase_HealsByItself(t *testing.T) {
 	u.rebuild()
 	u.await("quiesce cache wait orders && quiesce cache status --check", 0)
 	for key, want := range map[string]string{"orders:1": `{"id":1,"item":"chair"}`, "orders:2": "", "orders:3": `{"id":3,"item":"shelf"}`} {
-		if got := u.redis.Client.Get(t.Context(), key).Val(); got != want {
+		if got := u.redis.Get(key); got != want {
 			t.Errorf("%s holds %q, want %q", key, got, want)
 		}
 	}
@@ -76,7 +76,7 @@ func TestRebuiltDatabase_StaysEmptyForSlowMigrationsAndLosesManyRows(t *testing.
 	u.exec(`CREATE TABLE shop.orders (id INT PRIMARY KEY); DO SLEEP(5);
 		ALTER TABLE shop.orders ADD item TEXT; INSERT INTO shop.orders VALUES (1, 'chair')`)
 	u.await("quiesce cache status --check", 0)
-	if keys := u.redis.Client.Keys(t.Context(), "orders:*").Val(); len(keys) != 1 {
+	if keys := u.redis.Keys("orders:*"); len(keys) != 1 {
 		t.Errorf("one row has %d keys", len(keys))
 	}
 	u.followsAChange("desk")

@@ -16,7 +16,7 @@ func TestMistakes_AClusterBehindAPlainURLIsNamedByEveryCommand(t *testing.T) {
 	u := newUser(t)
 	cluster := services.OwnRedis(t, "--cluster-enabled", "yes", "--cluster-port", freePort(t))
 	cluster.Do("CLUSTER", "ADDSLOTSRANGE", 0, services.ClusterSlots-1)
-	harness.Until(t, "the cluster serves", func() bool { return cluster.Client.Exists(t.Context(), "a").Err() == nil })
+	harness.Until(t, "the cluster serves", func() bool { return cluster.Serves("a") })
 	const advice = " is a cluster; begin its address with redis+cluster://"
 	command := `quiesce-node init made --yes --mysql "$M" --port ` + freePort(t) + " --redis "
 	u.want(command+"redis://"+cluster.Addr, 1, "the Redis in --redis"+advice)
@@ -65,7 +65,7 @@ func TestMistakes_ACommandThatRedisRefusesInScriptsIsNamed(t *testing.T) {
 	u.setRights("allkeys")
 	u.redis.Do("CONFIG", "SET", "maxmemory", 1) // a full server refuses writes, but not their commands
 	u.want(check, 0)
-	if keys := u.redis.Client.Keys(t.Context(), "*check*").Val(); len(keys) > 0 {
+	if keys := u.redis.Keys("*check*"); len(keys) > 0 {
 		t.Errorf("the check has written %q", keys)
 	}
 }

@@ -41,7 +41,7 @@ func TestInit_TheManualsRecipeCoversFutureTenants(t *testing.T) {
 	u.createDatabases("tenant_later", "tenants")
 	u.exec("INSERT INTO tenant_later.t VALUES (7)")
 	u.await(`quiesce cache wait users`, 0)
-	if got := u.redis.Client.Get(t.Context(), "t:later:7").Val(); got != `{"id":7}` {
+	if got := u.redis.Get("t:later:7"); got != `{"id":7}` {
 		t.Errorf("the row of a new tenant is %q in Redis", got)
 	}
 	u.readsOnly(u.loginOf("quiesce-node"), "tenant_later", "tenants")

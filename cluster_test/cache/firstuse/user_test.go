@@ -100,7 +100,7 @@ func (u *user) followsAChange(item string) {
 	u.t.Helper()
 	u.exec("UPDATE shop.orders SET item = '" + item + "'")
 	u.want("quiesce cache wait orders", 0)
-	if got := u.redis.Client.Get(u.t.Context(), "orders:1").Val(); got != `{"id":1,"item":"`+item+`"}` {
+	if got := u.redis.Get("orders:1"); got != `{"id":1,"item":"`+item+`"}` {
 		u.t.Errorf("Redis has %q", got)
 	}
 }

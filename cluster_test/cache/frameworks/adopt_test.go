@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
@@ -20,12 +21,12 @@ func keyv(id, version int) string {
 
 func (w *world) set(key, value string) {
 	w.t.Helper()
-	must(w.t, w.redis.Client.Set(w.t.Context(), key, value, time.Hour).Err())
+	must(w.t, services.GoRedis(w.redis).Set(w.t.Context(), key, value, time.Hour).Err())
 }
 
 func (w *world) setHash(key string, fields ...any) {
 	w.t.Helper()
-	must(w.t, w.redis.Client.HSet(w.t.Context(), key, fields...).Err())
+	must(w.t, services.GoRedis(w.redis).HSet(w.t.Context(), key, fields...).Err())
 	w.redis.Do("EXPIRE", key, 3600)
 }
 
@@ -36,7 +37,7 @@ func (w *world) fill(format string, value func(id int) string) {
 }
 
 func (w *world) has(keys ...string) int {
-	return int(w.redis.Client.Exists(w.t.Context(), keys...).Val())
+	return int(w.redis.Exists(keys...))
 }
 
 func (w *world) wantKept(keys ...string) {
@@ -120,8 +121,8 @@ func TestAdopt_ProposesTemplatesAndTakesOnlyTheNamedOnes(t *testing.T) {
 	}
 
 	w.set(":1:product:slug:lamp-7", pickle(7))
-	must(t, w.redis.Client.Del(t.Context(), ":1:product:7:de").Err())
-	must(t, w.redis.Client.HSet(t.Context(), ":1:product:7:de", "likes", 3).Err())
+	must(t, services.GoRedis(w.redis).Del(t.Context(), ":1:product:7:de").Err())
+	must(t, services.GoRedis(w.redis).HSet(t.Context(), ":1:product:7:de", "likes", 3).Err())
 	reader := w.snapshot(w.primary)
 	w.exec("UPDATE shop.products SET category_id = NULL WHERE id = 7")
 	w.awaitGone(":1:product:7", ":1:product:slug:Lamp-7", ":1:product:slug:lamp-7", ":1:product:7:en", ":1:category:4:products", ":1:products:all")
@@ -252,7 +253,7 @@ func TestRepeats_WaitForTransactionsAndReplicasAcrossLeaders(t *testing.T) {
 	must(t, tx.Rollback())
 	w.awaitSettled("products", changed)
 	w.awaitSettled("present", changed)
-	if got := w.redis.Client.Get(t.Context(), "present:1").Val(); w.has("product:1") > 0 || got != `{"version":2}` {
+	if got := w.redis.Get("present:1"); w.has("product:1") > 0 || got != `{"version":2}` {
 		t.Fatalf("a row from the transaction has stayed: present:1 is %s", got)
 	}
 

@@ -195,7 +195,7 @@ func TestSurvey_FindsRevokedTokensAndCountsEveryKey(t *testing.T) {
 	var lines struct{ Templates, Others []struct{ Keys int64 } }
 	out, _ := w.Try(t, survey+" -o json 2>/dev/null")
 	must(t, json.Unmarshal([]byte(out), &lines))
-	left := w.redis.Client.DBSize(t.Context()).Val()
+	left := services.GoRedis(w.redis).DBSize(t.Context()).Val()
 	for _, line := range append(lines.Templates, lines.Others...) {
 		left -= line.Keys
 	}
@@ -216,7 +216,7 @@ func TestSurvey_ReadsNoLargeKeyWhole(t *testing.T) {
 	w.redis.Do("SETRANGE", "product:7", 20<<20, "x")
 	w.redis.Do("CONFIG", "RESETSTAT")
 	w.want(survey, 0, "user:{id} (1 key): a value that is too large", "product:{id} (1 key): a value that is too large", "among 98 compared")
-	if sent := w.redis.Client.InfoMap(t.Context(), "stats").Item("Stats", "total_net_output_bytes"); sent == "" || len(sent) > len("999999") {
+	if sent := services.GoRedis(w.redis).InfoMap(t.Context(), "stats").Item("Stats", "total_net_output_bytes"); sent == "" || len(sent) > len("999999") {
 		t.Errorf("Redis has sent %s bytes", sent)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/internal/util/pause"
 )
@@ -260,7 +261,7 @@ func TestOrphans_StayProtectedWhenAColdCacheGetsATemplate(t *testing.T) {
 	w.set("product:900", "null")
 	w.want(fmt.Sprintf(apply, "adopt: ['product:{id}']"), 0, protected)
 
-	must(t, w.redis.Client.Del(t.Context(), keysOf("product:%d", 1, rows)...).Err())
+	must(t, services.GoRedis(w.redis).Del(t.Context(), keysOf("product:%d", 1, rows)...).Err())
 	const both = "adopt: ['product:{id}', 'products:all']"
 	w.want(fmt.Sprintf(apply, both), 0, protected, "!compare:", "!any type")
 	w.want(fmt.Sprintf(apply, both+", on_wrong_type: ignore"), 0, protected, "!compare:", "from dead to ignore")

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/quiescehq/quiesce/cluster_test/kit/bystanders"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // planted has other programs' data among the keys of each framework (G12).
@@ -83,7 +84,7 @@ func (w *world) plantAmongFile() *plantedInFile {
 	}
 	must(w.t, yaml.Unmarshal([]byte(w.Must(w.t, "cat caches.yaml")), &file))
 
-	p := &plantedInFile{world: w, keys: &bystanders.Keys{Client: w.redis.Client}}
+	p := &plantedInFile{world: w, keys: &bystanders.Keys{Client: services.GoRedis(w.redis)}}
 	for name, cache := range file.Caches {
 		p.caches = append(p.caches, name)
 		for _, template := range cache.Adopt {

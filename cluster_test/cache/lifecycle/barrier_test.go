@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
@@ -322,7 +323,7 @@ func TestFromPrimary_IsTrueAfterAChangeOfARowWithoutAKey(t *testing.T) {
 	b.exec("INSERT INTO posts (id) VALUES " + strings.Join(rows, ", "))
 	expect("posts:2500", true)
 	expect("users:1", false)
-	if keys := b.redis.Client.DBSize(t.Context()).Val(); keys > imported/10 {
+	if keys := services.GoRedis(b.redis).DBSize(t.Context()).Val(); keys > imported/10 {
 		t.Errorf("Redis has %d keys after an import", keys)
 	}
 }

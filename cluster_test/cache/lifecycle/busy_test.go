@@ -22,6 +22,7 @@ import (
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/kit/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // A busy table is written and read all the time, also while something happens to it. After each write, the test records all its
@@ -90,7 +91,7 @@ func (s *scene) newClient() *client.Client {
 }
 
 func (s *scene) newReader() *redisquiesce.Cache {
-	reader, err := redisquiesce.NewCache(s.redis.Client)
+	reader, err := redisquiesce.NewCache(services.GoRedis(s.redis))
 	if err != nil {
 		s.t.Fatal(err)
 	}

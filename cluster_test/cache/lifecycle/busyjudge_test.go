@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/bystanders"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // The judge of a busy table notes the table's present state, asks the barrier, and reads Redis at once. After a true barrier, each key
@@ -47,7 +48,7 @@ func (b *busyTable) judgeOnce() {
 
 func (b *busyTable) values() map[string]string {
 	keys := append(b.keys(), "so that MGET has an argument")
-	held, err := b.redis.Client.MGet(b.t.Context(), keys...).Result()
+	held, err := services.GoRedis(b.redis).MGet(b.t.Context(), keys...).Result()
 	if err != nil {
 		b.t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func frequentCascades(s *scene) string {
 			<-ticker.C
 			timed(&slowest, "a cascade", func() {
 				s.exec(fmt.Sprint("DELETE FROM @_parents WHERE id = ", parent))
-				for began := time.Now(); s.redis.Client.Exists(s.t.Context(), keys...).Val() > 0 && time.Since(began) < lostData; {
+				for began := time.Now(); s.redis.Exists(keys...) > 0 && time.Since(began) < lostData; {
 					<-time.After(5 * time.Millisecond)
 				}
 			})
@@ -82,7 +82,7 @@ func frequentCascades(s *scene) string {
 		}
 	})
 	s.t.Logf("the slowest cascade reached Redis after %v, and the slowest ALTER TABLE took %v", slowest, alter)
-	if left := len(s.redis.Client.Keys(s.t.Context(), s.table+"_children:*").Val()); left != children-deletes*children/parents {
+	if left := len(s.redis.Keys(s.table + "_children:*")); left != children-deletes*children/parents {
 		s.t.Errorf("%d keys are left", left)
 	}
 	s.quiesce("cache rm @_children --keys", 0)

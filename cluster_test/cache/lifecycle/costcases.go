@@ -104,7 +104,7 @@ func lockedTables(s *scene) string {
 	}
 	release()
 	for _, table := range tables {
-		if s.quiesce("cache wait "+table, 0); s.redis.Client.Get(s.t.Context(), s.named(table+":1")).Val() != `{"id":1,"v":1}` {
+		if s.quiesce("cache wait "+table, 0); s.redis.Get(s.named(table+":1")) != `{"id":1,"v":1}` {
 			s.t.Errorf("%s has not followed", table)
 		}
 		s.quiesce("cache rm "+table+" --keys", 0)
@@ -145,7 +145,7 @@ func largeGroups(s *scene) string {
 		"INSERT INTO @_members SELECT 10000 * g.n + 100 * a.n + b.n, g.n FROM @_d g, @_d a, @_d b WHERE g.n < 70")
 	s.addFile("@_teams", "{source: main, target: cache, table: @_members, primary_key: [id], key_columns: [team], key: '@_team:{team}', "+
 		"mode: write_through, encoding: set, columns: [{name: id}], group: {max: 10000}, owns_prefix: true}", "", "70 of 70")
-	if n := s.redis.Client.SCard(s.t.Context(), s.table+"_team:69").Val(); n != 10_000 {
+	if n := services.GoRedis(s.redis).SCard(s.t.Context(), s.table+"_team:69").Val(); n != 10_000 {
 		s.t.Errorf("the last group has %d members", n)
 	}
 	s.quiesce("reconciliation run @_teams", 0)
@@ -199,7 +199,7 @@ func longOutage(s *scene) string {
 	s.digits()
 	s.exec("CREATE TABLE @_long (id VARCHAR(255) CHARACTER SET ascii COLLATE ascii_bin PRIMARY KEY, v INT)", "INSERT INTO @_long VALUES ('gone', 0)")
 	s.quiesce("cache add @_long --target down", 0)
-	s.eventually("the marker to be written", func() bool { return len(down.Client.Keys(s.t.Context(), "qg:marker:{*").Val()) > 0 })
+	s.eventually("the marker to be written", func() bool { return len(down.Keys("qg:marker:{*")) > 0 })
 	down.Do("SAVE")
 	down.Stop()
 	s.exec("INSERT INTO @_long SELECT LPAD(10000 * a.n + 100 * b.n + c.n, 255, '0'), 1 FROM @_d a, @_d b, @_d c ORDER BY 1",
@@ -237,10 +237,10 @@ func longOutage(s *scene) string {
 		return fmt.Errorf("%s", out)
 	})
 	keys := 0
-	for range down.Client.Scan(s.t.Context(), 0, s.table+"_long:*", 10_000).Iterator().Vals(s.t.Context()) {
+	for range services.GoRedis(down).Scan(s.t.Context(), 0, s.table+"_long:*", 10_000).Iterator().Vals(s.t.Context()) {
 		keys++
 	}
-	if keys != rows || down.Client.Exists(s.t.Context(), s.table+"_long:gone").Val() != 0 {
+	if keys != rows || down.Exists(s.table+"_long:gone") != 0 {
 		s.t.Errorf("in step with %d keys for %d rows", keys, rows)
 		return silentlyWrong
 	}

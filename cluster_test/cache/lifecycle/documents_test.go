@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
@@ -32,7 +33,7 @@ func TestDocuments_FollowTheirTablesByEachWay(t *testing.T) {
 func (s *scene) holds(cache, want string, command ...any) {
 	s.t.Helper()
 	s.quiesce("cache wait "+cache, 0)
-	if got := fmt.Sprint(s.redis.Client.Do(s.t.Context(), command...).Val()); got != want {
+	if got := fmt.Sprint(services.GoRedis(s.redis).Do(s.t.Context(), command...).Val()); got != want {
 		s.t.Errorf("%v is %s, want %s", command, got, want)
 	}
 }

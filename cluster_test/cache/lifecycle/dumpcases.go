@@ -60,7 +60,7 @@ func dumpAndRestore(s *scene, program string) string {
 	}
 	for _, table := range restored {
 		s.await(table)
-		if got := s.redis.Client.Get(s.t.Context(), table+":1").Val(); got != `{"id":1,"v":0}` {
+		if got := s.redis.Get(table + ":1"); got != `{"id":1,"v":0}` {
 			s.t.Errorf("%s:1 is %q", table, got)
 			return silentlyWrong
 		}

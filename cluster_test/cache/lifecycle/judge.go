@@ -28,7 +28,7 @@ const (
 const commandsMax = 4
 
 func (s *scene) keys() []string {
-	keys, err := s.redis.Client.Keys(s.t.Context(), s.table+":*").Result()
+	keys, err := services.GoRedis(s.redis).Keys(s.t.Context(), s.table+":*").Result()
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func (s *scene) difference() string {
 	if s.withOwner {
 		m.Columns = append(m.Columns, ownerColumn)
 	}
-	report, err := oracle.Compare(s.t.Context(), admin(s.t, s.pair), s.redis.Client, m)
+	report, err := oracle.Compare(s.t.Context(), admin(s.t, s.pair), services.GoRedis(s.redis), m)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func (s *scene) difference() string {
 		}
 	}
 	for _, key := range s.keys() {
-		if left := s.redis.Client.TTL(s.t.Context(), key).Val(); left > 0 {
+		if left := services.GoRedis(s.redis).TTL(s.t.Context(), key).Val(); left > 0 {
 			return fmt.Sprintf("%s expires in %v", key, left)
 		}
 	}

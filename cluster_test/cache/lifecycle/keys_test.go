@@ -75,12 +75,12 @@ func checkKeyShape(s *scene, columnType string, parts map[string]string) {
 	expect := func(n string, ids ...int) {
 		s.quiesce("cache wait @", 0) // on a busy machine the cache may be behind again when the command prints its state
 		s.follow("the cache is in step", func(cache api.Cache) bool { return cache.State == api.CacheInStep })
-		keys := s.redis.Client.Keys(s.t.Context(), s.table+":*").Val()
+		keys := s.redis.Keys(s.table + ":*")
 		if slices.Sort(keys); !slices.Equal(keys, keysOf(ids...)) {
 			s.t.Fatalf("the keys are %q, not %q", keys, keysOf(ids...))
 		}
 		for _, key := range keys {
-			if value := s.redis.Client.Get(s.t.Context(), key).Val(); !strings.HasSuffix(value, `"n":`+n+"}") {
+			if value := s.redis.Get(key); !strings.HasSuffix(value, `"n":`+n+"}") {
 				s.t.Fatalf("%s is %s", key, value)
 			}
 		}
@@ -100,7 +100,7 @@ func checkKeyShape(s *scene, columnType string, parts map[string]string) {
 	}
 
 	for _, key := range keysOf(3, 9) {
-		s.redis.Do("SET", key, s.redis.Client.Get(s.t.Context(), keysOf(4)[0]).Val()+" x")
+		s.redis.Do("SET", key, s.redis.Get(keysOf(4)[0])+" x")
 	}
 	if s.table == "chinese" {
 		s.redis.Do("SET", "chinese:😀:4", "{}") // its column cannot hold this text

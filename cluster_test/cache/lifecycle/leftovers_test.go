@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
@@ -83,7 +84,7 @@ func TestCacheAdd_ChangesTheTypeOnlyOfItsOwnKeysUnasked(t *testing.T) {
 // expiries returns the shortest and the longest time to live among the keys of the nine rows. It is -1 without an expiry.
 func (s *scene) expiries() (shortest, longest time.Duration) {
 	for id := 1; id <= 9; id++ {
-		left := s.redis.Client.PTTL(s.t.Context(), fmt.Sprint(s.table, ":", id)).Val()
+		left := services.GoRedis(s.redis).PTTL(s.t.Context(), fmt.Sprint(s.table, ":", id)).Val()
 		if id == 1 || left < shortest {
 			shortest = left
 		}

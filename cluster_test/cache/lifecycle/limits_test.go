@@ -214,7 +214,7 @@ func (c limitCase) addCaches(s *scene, rows map[string]string) {
 	}
 
 	for keys := range slices.Chunk(slices.Collect(maps.Keys(rows)), 10_000) {
-		_, err := s.redis.Client.Pipelined(s.t.Context(), func(p redis.Pipeliner) error {
+		_, err := services.GoRedis(s.redis).Pipelined(s.t.Context(), func(p redis.Pipeliner) error {
 			for _, key := range keys {
 				p.Set(s.t.Context(), "adopted"+key, "opaque", time.Hour)
 			}
@@ -316,7 +316,7 @@ func (s *scene) valuesOf(cache string, keys []string) (values []string) {
 		names = append(names, cache+key)
 	}
 
-	found, err := s.redis.Client.MGet(s.t.Context(), names...).Result()
+	found, err := services.GoRedis(s.redis).MGet(s.t.Context(), names...).Result()
 	if err != nil {
 		s.t.Fatal(err)
 	}

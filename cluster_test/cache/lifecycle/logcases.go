@@ -162,7 +162,7 @@ func restoredEmbeddedTable(s *scene) string {
 		s.awaitNeed("(@_items) were created anew")
 	})
 	s.await("@_carts")
-	if got := s.redis.Client.Get(s.t.Context(), s.table+"_carts:1").Val(); !strings.Contains(got, `"qty":5`) {
+	if got := s.redis.Get(s.table + "_carts:1"); !strings.Contains(got, `"qty":5`) {
 		s.t.Errorf("the document is %s", got)
 		return silentlyWrong
 	}

@@ -23,7 +23,7 @@ func ownerCases() []trial {
 	}
 }
 
-func (s *scene) get(key string) string { return s.redis.Client.Get(s.t.Context(), s.named(key)).Val() }
+func (s *scene) get(key string) string { return s.redis.Get(s.named(key)) }
 
 // advice returns the command in an output that stands between two texts, without the name of the program.
 func (s *scene) advice(out, begin, end string) string {
@@ -88,7 +88,7 @@ func otherType(s *scene) string {
 	if s.get("@_page:1") != "" {
 		s.t.Error("the string is still there")
 	}
-	if s.redis.Client.HGet(s.t.Context(), s.table+"_page:2", "visits").Val() != "7" {
+	if s.redis.HGet(s.table+"_page:2", "visits") != "7" {
 		s.t.Error("the hash of another program is gone")
 	}
 	s.quiesce("cache rm @_pages --keys", 0)

@@ -167,11 +167,11 @@ func (s *scene) joined(query string) map[string]string {
 
 func (s *scene) compareKeys(prefix string, want map[string]string, mayBeAbsent bool) {
 	s.t.Helper()
-	keys := s.redis.Client.Keys(s.t.Context(), prefix+"*").Val()
+	keys := s.redis.Keys(prefix + "*")
 	if !mayBeAbsent && len(keys) != len(want) {
 		s.t.Fatalf("Redis has %d keys %s*, and MySQL %d rows", len(keys), prefix, len(want))
 	}
-	for i, got := range s.redis.Client.MGet(s.t.Context(), keys...).Val() {
+	for i, got := range services.GoRedis(s.redis).MGet(s.t.Context(), keys...).Val() {
 		if value := want[strings.TrimPrefix(keys[i], prefix)]; got != nil && got != value {
 			s.t.Fatalf("%s is %s, and the join gives %q", keys[i], got, value)
 		}

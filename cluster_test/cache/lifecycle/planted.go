@@ -5,6 +5,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/bystanders"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // G12. Drafts, carts and counters lie among the keys of a cache. No event may cost one of them.
@@ -18,7 +19,7 @@ var (
 // plant stores data that exists only in Redis among the keys of a template, in which @ stands for the table.
 func (s *scene) plant(template bystanders.Template) {
 	if s.planted == nil {
-		s.planted = &bystanders.Keys{Client: s.redis.Client}
+		s.planted = &bystanders.Keys{Client: services.GoRedis(s.redis)}
 	}
 
 	template.Text = s.named(template.Text)

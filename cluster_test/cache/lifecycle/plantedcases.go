@@ -46,7 +46,7 @@ func (s *scene) storeForADay(keys ...string) {
 }
 
 func (s *scene) countKeys(keys ...string) int {
-	return int(s.redis.Client.Exists(s.t.Context(), keys...).Val())
+	return int(s.redis.Exists(keys...))
 }
 
 func (s *scene) isCurrent() bool { return s.try("cache wait @ --within 2s").Code == 0 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/oracle"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // An operated table has a cache that an operator adds, changes, adopts, repairs and removes at random, while keys are left
@@ -226,7 +227,7 @@ func (o *operated) afresh() (difference func() string) {
 	for _, d := range o.differences(prefix, fields, nil) {
 		key := strings.TrimPrefix(d.Key, "afresh_")
 		values[key] = d.Have
-		expiries[key] = o.redis.Client.PTTL(o.t.Context(), d.Key).Val()
+		expiries[key] = services.GoRedis(o.redis).PTTL(o.t.Context(), d.Key).Val()
 	}
 	o.quiesce("cache rm afresh_@ --keys", 0)
 	if rows := o.number("SELECT COUNT(*) FROM @"); len(values) != rows {
@@ -247,7 +248,7 @@ func (o *operated) afresh() (difference func() string) {
 			return ""
 		}
 		for key, want := range expiries {
-			left := o.redis.Client.PTTL(o.t.Context(), key).Val()
+			left := services.GoRedis(o.redis).PTTL(o.t.Context(), key).Val()
 			if left != noKey && (left-want).Abs() > expirySlack {
 				return fmt.Sprintf("%s expires in %v, and afresh in %v", key, left, want)
 			}

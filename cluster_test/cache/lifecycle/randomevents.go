@@ -54,7 +54,7 @@ func (s *subject) spoil(key string) {
 	if s.hash {
 		command = []any{"HSET", key, "id", "0", "price", "-1"}
 	}
-	if err := s.redis.Client.Do(s.t.Context(), command...).Err(); err != nil && !redis.IsOOMError(err) {
+	if err := services.GoRedis(s.redis).Do(s.t.Context(), command...).Err(); err != nil && !redis.IsOOMError(err) {
 		s.t.Fatal(err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/bystanders"
 	"github.com/quiescehq/quiesce/cluster_test/kit/oracle"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // shape is a kind of table and cache for the random run. In its texts, @ stands for the table's name.
@@ -146,7 +147,7 @@ func (s *scene) differences(prefix string, fields []string, want map[string]stri
 	for _, name := range fields {
 		m.Columns = append(m.Columns, oracle.Column{Name: name})
 	}
-	report, err := m.CompareWith(s.t.Context(), s.redis.Client, want)
+	report, err := m.CompareWith(s.t.Context(), services.GoRedis(s.redis), want)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
@@ -21,7 +22,7 @@ func addForReaders(t *testing.T, w *world, table, settings string) *scene {
 // keeps requires that a key has a value and an expiry.
 func (s *scene) keeps(key, value string) {
 	s.t.Helper()
-	left := s.redis.Client.TTL(s.t.Context(), s.named(key)).Val()
+	left := services.GoRedis(s.redis).TTL(s.t.Context(), s.named(key)).Val()
 	if got := s.get(key); got != value || left <= 0 {
 		s.t.Fatalf("%s holds %q and expires in %v, want %q with its expiry", key, got, left, value)
 	}

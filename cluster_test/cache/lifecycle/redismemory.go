@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 const loginCount = 2_000
@@ -12,7 +14,7 @@ const loginCount = 2_000
 // logins stores the logins of an application in the Redis of the case, and returns a function that requires that all are still there.
 func (s *scene) logins() (requireAll func()) {
 	keys := make([]string, loginCount)
-	pipe := s.redis.Client.Pipeline()
+	pipe := services.GoRedis(s.redis).Pipeline()
 	for i := range keys {
 		keys[i] = fmt.Sprint("login:", s.table, ":", i)
 		pipe.Set(s.t.Context(), keys[i], strings.Repeat("x", 200), time.Hour)
@@ -21,7 +23,7 @@ func (s *scene) logins() (requireAll func()) {
 		s.t.Fatal(err)
 	}
 	return func() {
-		if left := s.redis.Client.Del(s.t.Context(), keys...).Val(); left != loginCount {
+		if left := services.GoRedis(s.redis).Del(s.t.Context(), keys...).Val(); left != loginCount {
 			s.t.Errorf("%d of %d logins were lost", loginCount-left, loginCount)
 		}
 	}

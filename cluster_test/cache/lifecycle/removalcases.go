@@ -36,7 +36,7 @@ func (s *scene) cachePages() {
 }
 
 func (s *scene) pagesLeft() int {
-	return len(s.redis.Client.Keys(s.t.Context(), s.table+"_page:*").Val())
+	return len(s.redis.Keys(s.table + "_page:*"))
 }
 
 func harmlessStatements(s *scene) string {
@@ -85,7 +85,7 @@ func emptyAfterCascade(s *scene) string {
 		}
 		return nil
 	})
-	if s.redis.Client.Exists(s.t.Context(), s.table+":1").Val() == 0 {
+	if s.redis.Exists(s.table+":1") == 0 {
 		s.t.Error("the key of a lost row was removed without approval")
 	}
 	return s.judge(lostData)

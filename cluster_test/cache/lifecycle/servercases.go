@@ -163,7 +163,7 @@ func (s *scene) resumesAfterGap() {
 func (s *scene) resumes(meanwhile ...string) {
 	began, late := time.Now(), s.late()
 	s.exec("INSERT INTO @ VALUES (60, 6, 'after the switch', NULL)")
-	for s.redis.Client.Exists(s.t.Context(), s.table+":60").Val() == 0 {
+	for s.redis.Exists(s.table+":60") == 0 {
 		for _, statement := range meanwhile {
 			s.exec(statement)
 		}

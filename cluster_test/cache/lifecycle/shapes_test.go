@@ -43,7 +43,7 @@ func TestCacheAdd_WorksAtTheFirstGoWithThePrintedGrants(t *testing.T) {
 					}
 					services.ExecAll(s.t, s.appDB, "UPDATE "+table+" SET n = 2")
 					s.await(strings.ToLower(strings.ReplaceAll(c.table, " ", "_")))
-					if got := w.redis.Client.Get(t.Context(), c.key).Val(); got != c.value+`"n":2}` {
+					if got := w.redis.Get(c.key); got != c.value+`"n":2}` {
 						t.Errorf("%s is %q\n%s", c.key, got, out)
 					}
 				})

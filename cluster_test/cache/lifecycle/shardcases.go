@@ -55,7 +55,7 @@ func (s *scene) awaitPrice(key string, price int) {
 }
 
 func (s *scene) hasPrice(key string, price int) error {
-	got := s.redis.Client.Get(s.t.Context(), s.named(key)).Val()
+	got := s.redis.Get(s.named(key))
 	if (price == 0 && got == "") || strings.Contains(got, fmt.Sprintf(`"price":%d}`, price)) {
 		return nil
 	}

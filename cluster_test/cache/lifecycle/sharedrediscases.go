@@ -70,7 +70,7 @@ func restoredCluster(s *scene) string {
 	s.cluster.AwaitWhole()
 	outcome := s.judge(changedTable)
 	s.eventually("the former claim to be replaced", func() bool {
-		return strings.Count(s.redis.Client.HGet(s.t.Context(), "qg:marker:claims", "claims").Val(), `"cluster"`) == 1
+		return strings.Count(s.redis.HGet("qg:marker:claims", "claims"), `"cluster"`) == 1
 	})
 	s.quiesce("cache add @", 0)
 	return outcome
@@ -282,7 +282,7 @@ func importedRows(s *scene) string {
 	defer s.limitMemory("allkeys-lru", 4<<20)()
 	s.exec("INSERT INTO @_goods SELECT 10000 * a.n + 100 * b.n + c.n, 0 FROM @_d a, @_d b, @_d c")
 	harness.Eventually(s.t, 10*time.Minute, "the import to be delivered", func() error {
-		if guards := s.redis.Client.Keys(s.t.Context(), s.named("qg:{@_goods:*")).Val(); len(guards) > 0 {
+		if guards := s.redis.Keys(s.named("qg:{@_goods:*")); len(guards) > 0 {
 			s.t.Fatalf("the import has left %d guards", len(guards))
 		}
 		if out, code := s.shell(s.t, s.named("quiesce cache wait @_goods --within 2s")); code != 0 {

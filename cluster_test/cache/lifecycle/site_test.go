@@ -168,7 +168,7 @@ func (s *site) read() {
 			continue
 		}
 
-		err := s.redis.Client.SetArgs(s.t.Context(), key, value, redis.SetArgs{Mode: "NX", TTL: time.Hour}).Err()
+		err := services.GoRedis(s.redis).SetArgs(s.t.Context(), key, value, redis.SetArgs{Mode: "NX", TTL: time.Hour}).Err()
 		if err != nil && !errors.Is(err, redis.Nil) { // Nil means that the key exists
 			s.t.Fatal(err)
 		}

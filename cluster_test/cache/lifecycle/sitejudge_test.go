@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // The judge of a site asks the barrier again and again. Behind each true barrier, no key that the application uses may be stale. A false
@@ -95,7 +96,7 @@ func (s *site) staleKeys() (stale []string) {
 	}
 
 	keys := slices.Sorted(maps.Keys(s.used))
-	held, err := s.redis.Client.MGet(s.t.Context(), keys...).Result()
+	held, err := services.GoRedis(s.redis).MGet(s.t.Context(), keys...).Result()
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -201,7 +202,7 @@ func (s *site) judgePastRecheck(sinceFinding func() time.Duration) {
 
 // awaitWatermark requires that the watermark passes the present time, and that no key is stale then.
 func (s *site) awaitWatermark() {
-	now, err := s.redis.Client.Time(s.t.Context()).Result()
+	now, err := services.GoRedis(s.redis).Time(s.t.Context()).Result()
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -219,7 +220,7 @@ func (s *site) awaitWatermark() {
 
 // watermarkMillis returns the cache's watermark as a reader finds it in Redis, or 0.
 func (s *site) watermarkMillis() int64 {
-	fields, err := s.redis.Client.HGetAll(s.t.Context(), api.WatermarksKey).Result()
+	fields, err := services.GoRedis(s.redis).HGetAll(s.t.Context(), api.WatermarksKey).Result()
 	if err != nil {
 		s.t.Fatal(err)
 	}

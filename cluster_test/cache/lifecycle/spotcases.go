@@ -128,7 +128,7 @@ func manyApprovals(s *scene) string {
 	s.eventually("all to await approval", func() bool { return strings.Count(s.quiesce("cache status", 0), "reconciliation approve") == caches })
 	s.quiesce("reconciliation approve", 64, "--all")
 	s.quiesce("reconciliation approve --all", 0, fmt.Sprint("approved: ", caches))
-	s.eventually("their keys to be removed", func() bool { return len(s.redis.Client.Keys(s.t.Context(), "restored*").Val()) == 0 })
+	s.eventually("their keys to be removed", func() bool { return len(s.redis.Keys("restored*")) == 0 })
 	s.judge(lostData)
 	return reported
 }

@@ -97,27 +97,27 @@ func tableCases() []trial {
 		}},
 		{name: "another program has a key of another type", play: func(s *scene) string {
 			s.begin()
-			s.redis.Client.RPush(s.t.Context(), s.table+":50", "job")
+			services.GoRedis(s.redis).RPush(s.t.Context(), s.table+":50", "job")
 			s.exec("INSERT INTO @ VALUES (50, 5, 'new', NULL)")
 			for began := time.Now(); s.status().State != api.CacheDifferent; <-time.After(500 * time.Millisecond) {
 				if time.Since(began) > caseMax {
 					s.t.Fatal("it is not reported")
 				}
 			}
-			s.redis.Client.Del(s.t.Context(), s.table+":50")
+			services.GoRedis(s.redis).Del(s.t.Context(), s.table+":50")
 			return s.judge(lostData)
 		}},
 		{name: "cache rm while the table is gone and events wait", play: func(s *scene) string {
 			s.begin()
 			s.quiesce("outbox pause --mapping @", 0)
-			s.redis.Client.Set(s.t.Context(), s.table+":lock", "of another program", 0)
+			services.GoRedis(s.redis).Set(s.t.Context(), s.table+":lock", "of another program", 0)
 			s.exec("UPDATE @ SET price = 1")
 			s.app.without(func() {
 				s.exec("DROP TABLE @")
 				s.quiesce("cache rm @ --keys", 0, "@ is removed")
 				s.exec("CREATE TABLE @ (" + columns + ")")
 			})
-			if s.added = false; s.redis.Client.Del(s.t.Context(), s.table+":lock").Val() != 1 {
+			if s.added = false; services.GoRedis(s.redis).Del(s.t.Context(), s.table+":lock").Val() != 1 {
 				s.t.Error("the key of another program is gone")
 			}
 			return reported

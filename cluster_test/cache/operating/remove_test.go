@@ -42,7 +42,7 @@ func TestRemoval_RefusedCleanupLeavesNoCachePaused(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w, v := startRemovalWorld(t)
-	w.Check(w.Cache.Do(t.Context(), "ACL", "SETUSER", "default", "-scan").Err())
+	w.Redis.Do("ACL", "SETUSER", "default", "-scan")
 	for name, remove := range map[string]func(){
 		"the page":  func() { v.Sees(v.Open("remove", "name=carts&keys=on"), 409) },
 		"cache rm":  func() { w.Cluster.Command(t, 1, "cache", "rm", "carts", "--keys") },
@@ -100,7 +100,7 @@ func deleteCache(w *counting.World, name string, wantStatus int) (removal api.Ca
 
 func wantKeys(w *counting.World, pattern string, want ...string) {
 	w.T.Helper()
-	got := w.Cache.Keys(w.T.Context(), pattern).Val()
+	got := w.Redis.Keys(pattern)
 	slices.Sort(got)
 	if !slices.Equal(got, want) {
 		w.T.Errorf("got the keys %q, want %q", got, want)
@@ -181,15 +181,17 @@ func TestRemoval_CancelledOneLeavesAWholeCache(t *testing.T) {
 	w.Run("cache wait carts")
 
 	// The test deletes the keys in place of a cleanup that has nearly finished.
-	keys := w.Cache.Keys(t.Context(), "carts:*").Val()
-	w.Check(w.Cache.Del(t.Context(), keys...).Err())
+	keys := w.Redis.Keys("carts:*")
+	for _, key := range keys {
+		w.Redis.Do("DEL", key)
+	}
 	w.Redis.Freeze()
 	begun := deleteCache(w, "carts?keys=true", http.StatusAccepted)
 	w.Run(fmt.Sprint("cleanup cancel ", begun.Cleanup))
 	w.Redis.Thaw()
 
 	w.Cluster.Shell().Run(t, "quiesce cache wait carts && quiesce cache status carts").Want(t, 0, "it was not removed")
-	if got := len(w.Cache.Keys(t.Context(), "carts:*").Val()); got != rows {
+	if got := len(w.Redis.Keys("carts:*")); got != rows {
 		t.Errorf("got %d keys, want %d", got, rows)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/redisquiesce"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 const barrierWait = 500 * time.Millisecond // the SDK's default
@@ -226,13 +227,13 @@ func (d *day) startJobs() {
 	d.Cleanup(repeat(6*time.Second/time.Duration(d.shards), visit, visit, visit, visit))
 
 	cacheDefault := func() {
-		d.redis.Client.SetNX(context.Background(), "prefs:777", `{"user_id":777,"theme":"light"}`, time.Hour)
+		services.GoRedis(d.redis).SetNX(context.Background(), "prefs:777", `{"user_id":777,"theme":"light"}`, time.Hour)
 	}
 
 	// Visitors ask for members who do not exist. One application caches a pickled None for them, and another a mark of its own.
 	cacheMiss := func() {
 		for _, mark := range []string{"\x80\x05N.", unreadable + "not found"} {
-			d.redis.Client.Set(context.Background(), fmt.Sprint("member:guest", rand.Uint32()), mark, d.missLasts)
+			services.GoRedis(d.redis).Set(context.Background(), fmt.Sprint("member:guest", rand.Uint32()), mark, d.missLasts)
 		}
 	}
 	d.Cleanup(repeat(d.every, cacheDefault, cacheMiss))

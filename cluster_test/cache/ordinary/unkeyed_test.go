@@ -118,7 +118,7 @@ func (w *world) changeBothRows(cache, when string) {
 	w.expectTrueBarrier(cache, when)
 	if cache == "adopted" {
 		w.expectGone(key)
-	} else if got, want := w.redis.Client.Get(w.Context(), key).Val(), fmt.Sprintf(value, n+1); got != want {
+	} else if got, want := w.redis.Get(key), fmt.Sprintf(value, n+1); got != want {
 		w.Errorf("%s has %q %s, want %s", key, got, when, want)
 	}
 }

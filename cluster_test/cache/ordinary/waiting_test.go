@@ -7,6 +7,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
@@ -95,7 +96,7 @@ func TestWaitingCache_InvalidatesChangedRowsAndFillsAgain(t *testing.T) {
 			change("UPDATE goods SET id = 6 WHERE id = 5", 5, 5)
 			w.awaitGone("json:5", "set:5")
 			harness.Until(t, "the hash has only the field of another program", func() bool {
-				return slices.Equal(w.redis.Client.HKeys(t.Context(), "hash:5").Val(), []string{"views"})
+				return slices.Equal(services.GoRedis(w.redis).HKeys(t.Context(), "hash:5").Val(), []string{"views"})
 			})
 		})
 	}
@@ -135,7 +136,7 @@ func TestWaitingShard_InvalidatesChangedRowsAndSparesOtherFields(t *testing.T) {
 	w.awaitGone("goods:1", "goods:2")
 	w.expectKept("goods:3")
 	harness.Until(t, "the hash has only the field of another program", func() bool {
-		return slices.Equal(w.redis.Client.HKeys(t.Context(), "goods:4").Val(), []string{"views"})
+		return slices.Equal(services.GoRedis(w.redis).HKeys(t.Context(), "goods:4").Val(), []string{"views"})
 	})
 
 	w.exec("ALTER TABLE goods_0 MODIFY price INT")

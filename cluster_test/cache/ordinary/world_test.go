@@ -248,7 +248,7 @@ func (w *world) storeColdKeys() (missing []string) {
 
 // plantBystanders stores drafts, carts and counters among the keys of the teams' adopted caches.
 func (w *world) plantBystanders() {
-	w.bystanders = &bystanders.Keys{Client: w.redis.Client}
+	w.bystanders = &bystanders.Keys{Client: services.GoRedis(w.redis)}
 	const row = unreadable + "0"
 	templates := []bystanders.Template{{Text: "member:{name}", Row: row}, {Text: "posts:{name}"}, {Text: "session:{name}"}}
 	for _, name := range []string{"products", "visits", "articles", "accounts", "posts", "tags", "members"} {

@@ -107,7 +107,7 @@ func (w *world) startAdoption() *adoption {
 	a.redis = redis.NewClient(&redis.Options{Addr: w.redis.Addr, DisableIdentity: true, Protocol: 2, DialerRetries: 1, MaxRetries: -1})
 	w.t.Cleanup(func() { _ = a.redis.Close() }) // the server ends as well
 
-	a.planted, a.operator = &bystanders.Keys{Client: w.redis.Client}, w.c.Caller()
+	a.planted, a.operator = &bystanders.Keys{Client: services.GoRedis(w.redis)}, w.c.Caller()
 	template := bystanders.Template{Text: adoptedPrefix + "{id}", Numeric: true, Row: fmt.Sprintf(opaqueFormat, 0)}
 	if err := a.planted.Plant(w.t.Context(), template); err != nil {
 		w.t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/cache/syncchaos/ledger"
 	"github.com/quiescehq/quiesce/cluster_test/cache/syncchaos/writer"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 // control is an error that is planted in the results of a run. The check must find it: count must rise by one.
@@ -62,14 +63,14 @@ func (r *run) row(way ledger.Way, column string) string {
 
 func (r *run) redo(command ...any) {
 	r.t.Helper()
-	if err := r.world.redis.Client.Do(r.t.Context(), command...).Err(); err != nil {
+	if err := services.GoRedis(r.world.redis).Do(r.t.Context(), command...).Err(); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
 func (r *run) spoilByte(*evidence) {
 	key := writer.PrefixJSON(2) + r.row(2, "id")
-	value, err := r.world.redis.Client.Get(r.t.Context(), key).Result()
+	value, err := services.GoRedis(r.world.redis).Get(r.t.Context(), key).Result()
 	if err != nil || value == "" {
 		r.t.Fatalf("%s holds %q: %v", key, value, err)
 	}

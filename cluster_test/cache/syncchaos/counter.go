@@ -164,7 +164,7 @@ func (r *run) logWrongCounters() {
 	for id := 0; id < counterRows+ballastRows && shown < counterRows; id++ {
 		var count string
 		err := r.world.db.QueryRowContext(ctx, "SELECT count FROM counters WHERE id = ?", id).Scan(&count)
-		if cached := r.world.redis.Client.HGet(ctx, counterPrefix+strconv.Itoa(id), counterField).Val(); cached != count {
+		if cached := r.world.redis.HGet(counterPrefix+strconv.Itoa(id), counterField); cached != count {
 			timeline, _ := r.world.c.Caller().Do(ctx, harness.Request{Method: http.MethodGet, Path: fmt.Sprintf("/v1/keys/timeline?mapping=%s&pk=[%d]", counters, id)})
 			r.t.Logf("counter %d is %q in Redis, and %q in its row (%v); its deliveries: %s", id, cached, count, err, timeline.Body)
 			shown++

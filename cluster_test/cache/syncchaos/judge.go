@@ -15,6 +15,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/cache/syncchaos/ledger"
 	"github.com/quiescehq/quiesce/cluster_test/kit/oracle"
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 )
 
 const judgeWithin = 2 * time.Minute
@@ -75,7 +76,7 @@ func (r *run) evidence() evidence {
 	if err != nil || len(ledgers) == 0 {
 		r.t.Fatalf("no ledgers: %v", err)
 	}
-	return evidence{db: r.world.db, cache: r.world.redis.Client, ledgers: ledgers, aof: r.world.aof(), lives: r.lives, fills: r.adoption.fills}
+	return evidence{db: r.world.db, cache: services.GoRedis(r.world.redis), ledgers: ledgers, aof: r.world.aof(), lives: r.lives, fills: r.adoption.fills}
 }
 
 // look compares all sources, and logs the first differences.

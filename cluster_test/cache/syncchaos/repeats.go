@@ -86,7 +86,7 @@ func (r *run) awaitWaitingRepeats() (waiting []lateFill) {
 }
 
 func (r *run) isRemoved(fill lateFill) bool {
-	return r.world.redis.Client.Exists(r.t.Context(), fill.key).Val() == 0
+	return r.world.redis.Exists(fill.key) == 0
 }
 
 // awaitChecks waits until SETTLED AS OF has passed some late fills, and returns the keys that were left then.

@@ -81,7 +81,7 @@ func TestHangup_ClusterGainsAndChangesItsServersWithoutARestart(t *testing.T) {
 	next := services.OwnRedis(t)
 	hangUp(c, map[string]string{"targets": fmt.Sprintf("{cache: {addr: %q}}", next.Addr), "webhooks": fmt.Sprintf("[{url: %q, lag: 1s}]", hook.URL)},
 		`changed="targets, webhooks"`)
-	follows(func() string { return next.Client.Get(t.Context(), "items:1").Val() }, 3)
+	follows(func() string { return next.Get("items:1") }, 3)
 	if out := c.Shell().Must(t, "quiesce why"); strings.Contains(out, "could not reload") {
 		t.Errorf("the warning outlasts a successful reload:\n%s", out)
 	}

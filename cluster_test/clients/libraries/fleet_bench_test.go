@@ -50,11 +50,11 @@ func newFleet(b *testing.B, distance time.Duration) *fleet {
 	f.addr = harness.Distant(b, f.server.Addr, distance)
 	cluster := quiescetest.New()
 	must(b, cluster.Adopt("rows", "row:{id}"))
-	quiescetest.PublishWatermarks(b, cluster, f.server.Client)
+	quiescetest.PublishWatermarks(b, cluster, services.GoRedis(f.server))
 	time.Sleep(100 * time.Millisecond) // so that all loads begin after the first watermark
 
 	var err error
-	f.writer, err = redisquiesce.NewCache(f.server.Client)
+	f.writer, err = redisquiesce.NewCache(services.GoRedis(f.server))
 	must(b, err)
 	b.Cleanup(f.writer.Close)
 	return f

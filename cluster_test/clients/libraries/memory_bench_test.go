@@ -42,7 +42,7 @@ func contenders[V any](b *testing.B, server *services.RedisServer, addr string, 
 	defer slog.SetLogLoggerLevel(slog.SetLogLoggerLevel(slog.LevelError)) // these caches have no instance, and would say so
 	cluster := quiescetest.New()
 	must(b, cluster.Adopt("values", "typed:{id}", "memory:{id}", "stale:{id}"))
-	quiescetest.PublishWatermarks(b, cluster, server.Client)
+	quiescetest.PublishWatermarks(b, cluster, services.GoRedis(server))
 	time.Sleep(100 * time.Millisecond) // so that all loads begin after the first watermark
 
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
@@ -188,7 +188,7 @@ func BenchmarkMemoryBurst(b *testing.B) {
 	server.Do("CONFIG", "RESETSTAT")
 
 	for b.Loop() {
-		cache, err := redisquiesce.NewCache(server.Client, redisquiesce.InMemory(64<<20))
+		cache, err := redisquiesce.NewCache(services.GoRedis(server), redisquiesce.InMemory(64<<20))
 		must(b, err)
 		var running sync.WaitGroup
 		start := make(chan struct{})
@@ -226,7 +226,7 @@ func BenchmarkMemoryHeap(b *testing.B) {
 			server := services.OwnRedis(b, "--enable-debug-command", "local")
 			server.Do("DEBUG", "POPULATE", 10*limit/size+100, "key", size)
 			before := liveHeap()
-			cache, err := redisquiesce.NewCache(server.Client, redisquiesce.InMemory(limit))
+			cache, err := redisquiesce.NewCache(services.GoRedis(server), redisquiesce.InMemory(limit))
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -43,7 +43,7 @@ func newWatermarkedRedis(t testing.TB) *services.RedisServer {
 	server := services.OwnRedis(t)
 	cluster := quiescetest.New()
 	must(t, cluster.Adopt("rows", "row:{id}"))
-	quiescetest.PublishWatermarks(t, cluster, server.Client)
+	quiescetest.PublishWatermarks(t, cluster, services.GoRedis(server))
 	return server
 }
 

@@ -171,7 +171,7 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 
 	exec("UPDATE products SET name = 'a shade' WHERE id = 1")
 	harness.Eventually(t, time.Minute, "the removal", func() error {
-		if keys := cache.Client.Exists(t.Context(), "<b>product:1", "<b>product:2", "lock:product:1", "lock:product:2").Val(); keys != 3 {
+		if keys := cache.Exists("<b>product:1", "<b>product:2", "lock:product:1", "lock:product:2"); keys != 3 {
 			return fmt.Errorf("Redis has %d of the keys", keys)
 		}
 		return nil
@@ -187,7 +187,7 @@ func TestPage_AdoptsOnlyTheChosenKeys(t *testing.T) {
 	v.Sees(v.Open("confirm?do=delete-keys&on=products&pk=88", ""), 200, "such as a draft", `name="pk" value="88"`, "product:88</code>", "!problem")
 	v.Sees(v.Open("do", "do=delete-keys&on=products&pk=88"), 200, "The keys were queued for deletion.")
 	harness.Eventually(t, time.Minute, "the deletion", func() error {
-		if cache.Client.Exists(t.Context(), draft).Val() > 0 {
+		if cache.Exists(draft) > 0 {
 			return fmt.Errorf("Redis still has %s", draft)
 		}
 		return nil

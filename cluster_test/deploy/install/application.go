@@ -61,7 +61,7 @@ func (x *team) contents(t harness.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys := x.redis.Client.Keys(t.Context(), "*").Val()
+	keys := x.redis.Keys("*")
 	slices.Sort(keys)
 	return fmt.Sprint(objects, keys)
 }
@@ -84,7 +84,7 @@ func (x *team) writeFile(t harness.T, tables int, settings string) {
 }
 
 func (x *team) holds(t harness.T, key, want string) {
-	if got := x.redis.Client.Get(t.Context(), key).Val(); got != want {
+	if got := x.redis.Get(key); got != want {
 		t.Errorf("%s is %q, and should be %q", key, got, want)
 	}
 }

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/cluster_test/kit/services"
@@ -22,7 +20,6 @@ type World struct {
 	DSN   string
 	DB    *sql.DB
 	Redis *services.RedisServer
-	Cache *redis.Client
 }
 
 // Start lets prepare change the nodes before they start.
@@ -35,8 +32,6 @@ func Start(t *testing.T, o harness.Options, prepare func(*harness.Cluster)) *Wor
 func StartOn(t *testing.T, dsn string, o harness.Options, prepare func(*harness.Cluster)) *World {
 	t.Helper()
 	w := &World{T: t, DSN: dsn, DB: services.Open(t, dsn), Redis: services.OwnRedis(t)}
-	w.Cache = redis.NewClient(&redis.Options{Addr: w.Redis.Addr})
-	t.Cleanup(func() { _ = w.Cache.Close() })
 	w.Exec(services.MarkerTable)
 
 	o.MySQL, o.Outbox, o.Binlog, o.Redis = dsn, dsn, dsn, w.Redis.Addr
@@ -90,4 +85,4 @@ func (w *World) Run(command string) string {
 }
 
 // Value returns the value of a key, or "".
-func (w *World) Value(key string) string { return w.Cache.Get(w.T.Context(), key).Val() }
+func (w *World) Value(key string) string { return w.Redis.Get(key) }

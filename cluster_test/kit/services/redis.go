@@ -3,6 +3,7 @@ package services
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -30,14 +31,18 @@ const (
 // RedisServer is one Redis process that one test owns. Its address and folder stay the same across stops and starts.
 // Its methods end the test when they fail, so call them from its own goroutine.
 type RedisServer struct {
-	Addr   string
-	Dir    string        // also for its dump and append-only file
-	Client *redis.Client // for reading and for causing faults; without retries
+	Addr string
+	Dir  string // also for its dump and append-only file
 
+	client  io.Closer // see GoRedis
 	t       harness.T
 	command []string
 	process *harness.Process
 }
+
+// GoRedis returns the client of a server, which makes no retries. It is no field or method, so that only the packages that call this
+// function pay for compiling the types of go-redis.
+func GoRedis(s *RedisServer) *redis.Client { return s.client.(*redis.Client) }
 
 // OwnRedis starts a Redis for t alone, and ends it in t's cleanup. Options are settings of redis.conf, as command line
 // arguments. Redis keeps nothing on disk unless an option says so.
@@ -64,12 +69,12 @@ func newRedis(t harness.T, options []string) *RedisServer {
 	if i := slices.Index(options, "--requirepass"); i >= 0 {
 		password = options[i+1]
 	}
-	s := &RedisServer{Addr: addr, Dir: dir, t: t, Client: redis.NewClient(&redis.Options{Addr: addr, Password: password, DisableIdentity: true, Protocol: 2, DialerRetries: 1, MaxRetries: -1,
+	s := &RedisServer{Addr: addr, Dir: dir, t: t, client: redis.NewClient(&redis.Options{Addr: addr, Password: password, DisableIdentity: true, Protocol: 2, DialerRetries: 1, MaxRetries: -1,
 		ReadTimeout: redisWaitTimeout})}
 	s.command = slices.Concat(redisCommand(t), []string{"--bind", "127.0.0.1", "--port", portOf(addr), "--dir", dir, "--logfile", filepath.Join(dir, "redis.log"),
 		"--save", "", "--appendonly", "no", "--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1"}, options)
 	t.Cleanup(func() {
-		_ = s.Client.Close()
+		_ = s.client.Close()
 		s.end(syscall.SIGKILL)
 		_ = os.RemoveAll(dir)
 	})
@@ -110,7 +115,7 @@ func (s *RedisServer) PID() int { return s.process.PID() }
 
 func (s *RedisServer) await() {
 	s.t.Helper()
-	harness.Until(s.t, "Redis at "+s.Addr+" answers", func() bool { return s.Client.Ping(context.Background()).Err() == nil })
+	harness.Until(s.t, "Redis at "+s.Addr+" answers", func() bool { return GoRedis(s).Ping(context.Background()).Err() == nil })
 }
 
 func (s *RedisServer) end(with syscall.Signal) {
@@ -148,11 +153,39 @@ func (s *RedisServer) signal(sig syscall.Signal) {
 // Do sends one command and returns its reply.
 func (s *RedisServer) Do(args ...any) any {
 	s.t.Helper()
-	reply, err := s.Client.Do(context.Background(), args...).Result()
+	reply, err := GoRedis(s).Do(context.Background(), args...).Result()
 	if err != nil {
 		s.t.Fatalf("%v at %s: %v", args, s.Addr, err)
 	}
 	return reply
+}
+
+// Get returns the value of a key, or "" if there is none or the server does not respond.
+func (s *RedisServer) Get(key string) string { return GoRedis(s).Get(context.Background(), key).Val() }
+
+// HGet is Get for a field of a hash.
+func (s *RedisServer) HGet(key, field string) string {
+	return GoRedis(s).HGet(context.Background(), key, field).Val()
+}
+
+// HGetAll returns the fields of a hash.
+func (s *RedisServer) HGetAll(key string) map[string]string {
+	return GoRedis(s).HGetAll(context.Background(), key).Val()
+}
+
+// Keys returns the keys that match a pattern.
+func (s *RedisServer) Keys(pattern string) []string {
+	return GoRedis(s).Keys(context.Background(), pattern).Val()
+}
+
+// Exists returns how many of some keys exist.
+func (s *RedisServer) Exists(keys ...string) int64 {
+	return GoRedis(s).Exists(context.Background(), keys...).Val()
+}
+
+// Serves reports whether the server accepts a command for a key, which a node of a cluster does only once it has the key's slot.
+func (s *RedisServer) Serves(key string) bool {
+	return GoRedis(s).Exists(context.Background(), key).Err() == nil
 }
 
 // KeepBusy makes the server's main thread run slow commands of other clients, until the returned function is called. They take no
@@ -163,7 +196,7 @@ func (s *RedisServer) KeepBusy() (stop func()) {
 	for range 4 {
 		running.Go(func() {
 			for ctx.Err() == nil {
-				s.Client.Do(ctx, "DEBUG", "SLEEP", 0.001)
+				GoRedis(s).Do(ctx, "DEBUG", "SLEEP", 0.001)
 			}
 		})
 	}
@@ -175,7 +208,7 @@ func (s *RedisServer) KeepBusy() (stop func()) {
 
 // Info returns one field of INFO.
 func (s *RedisServer) Info(section, field string) string {
-	text, err := s.Client.Info(context.Background(), section).Result()
+	text, err := GoRedis(s).Info(context.Background(), section).Result()
 	if err != nil {
 		return ""
 	}
@@ -240,7 +273,7 @@ func OwnSentinels(t harness.T, options ...string) *SentinelSet {
 	}
 	for _, s := range set.Sentinels {
 		harness.Until(t, "sentinel "+s.Addr+" knows the replica and the other sentinels", func() bool {
-			fields := mapOf(s.Client.Do(context.Background(), "SENTINEL", "MASTER", set.Name).Val())
+			fields := mapOf(GoRedis(s).Do(context.Background(), "SENTINEL", "MASTER", set.Name).Val())
 			return fields["num-slaves"] == "1" && fields["num-other-sentinels"] == "2"
 		})
 	}
@@ -261,11 +294,11 @@ func mapOf(reply any) map[string]string {
 func (s *SentinelSet) Failover() {
 	s.t.Helper()
 	harness.Until(s.t, "the failover begins", func() bool {
-		return s.Sentinels[0].Client.Do(context.Background(), "SENTINEL", "FAILOVER", s.Name).Err() == nil
+		return GoRedis(s.Sentinels[0]).Do(context.Background(), "SENTINEL", "FAILOVER", s.Name).Err() == nil
 	})
 	for _, sentinel := range s.Sentinels {
 		harness.Until(s.t, "sentinel "+sentinel.Addr+" knows the new primary", func() bool {
-			found, err := sentinel.Client.Do(context.Background(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name).StringSlice()
+			found, err := GoRedis(sentinel).Do(context.Background(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name).StringSlice()
 			return err == nil && len(found) == 2 && net.JoinHostPort(found[0], found[1]) == s.Replica.Addr
 		})
 	}
@@ -314,7 +347,7 @@ func OwnCluster(t harness.T, options ...string) *RedisCluster {
 	}
 	for _, s := range all {
 		harness.Until(t, "node "+s.Addr+" knows the others", func() bool {
-			text, _ := s.Client.ClusterNodes(context.Background()).Result()
+			text, _ := GoRedis(s).ClusterNodes(context.Background()).Result()
 			return strings.Count(text, "connected") == len(all) && !strings.Contains(text, "handshake") && !strings.Contains(text, "disconnected")
 		})
 	}
@@ -349,8 +382,8 @@ func (c *RedisCluster) awaitAgreement() {
 		}
 		harness.Until(c.t, "node "+s.Addr+" agrees", func() bool {
 			ctx := context.Background()
-			found, err := s.Client.ClusterSlots(ctx).Result()
-			info, err2 := s.Client.ClusterInfo(ctx).Result()
+			found, err := GoRedis(s).ClusterSlots(ctx).Result()
+			info, err2 := GoRedis(s).ClusterInfo(ctx).Result()
 			if err != nil || err2 != nil || !strings.Contains(info, "cluster_state:ok") {
 				return false
 			}
@@ -380,7 +413,7 @@ func (s *RedisServer) ID() string { s.t.Helper(); return fmt.Sprint(s.Do("CLUSTE
 func (c *RedisCluster) Owner(key string) int {
 	c.t.Helper()
 	slot := int(c.Primaries[0].Do("CLUSTER", "KEYSLOT", key).(int64))
-	for _, slots := range c.slots() {
+	for _, slots := range slotsOf(c) {
 		if slot < slots.Start || slot > slots.End {
 			continue
 		}
@@ -392,13 +425,13 @@ func (c *RedisCluster) Owner(key string) int {
 	return 0
 }
 
-func (c *RedisCluster) slots() []redis.ClusterSlot {
+func slotsOf(c *RedisCluster) []redis.ClusterSlot {
 	c.t.Helper()
 	for _, s := range slices.Concat(c.Primaries, c.Replicas) {
 		if s.process == nil {
 			continue
 		}
-		found, err := s.Client.ClusterSlots(context.Background()).Result()
+		found, err := GoRedis(s).ClusterSlots(context.Background()).Result()
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -424,7 +457,7 @@ func (c *RedisCluster) Migrate(key string, to int) {
 	}
 	harness.Until(c.t, "every node knows where the slot is", func() bool {
 		for _, s := range slices.Concat(c.Primaries, c.Replicas) {
-			found, err := s.Client.ClusterSlots(context.Background()).Result()
+			found, err := GoRedis(s).ClusterSlots(context.Background()).Result()
 			if err != nil || !slices.ContainsFunc(found, func(slots redis.ClusterSlot) bool {
 				return int64(slots.Start) <= slot.(int64) && slot.(int64) <= int64(slots.End) && slots.Nodes[0].Addr == target.Addr
 			}) {

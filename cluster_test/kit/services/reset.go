@@ -40,7 +40,7 @@ var positions = []string{"gtid_executed", "gtid_owned", "gtid_binlog_pos", "gtid
 type session struct {
 	ctx     context.Context
 	db      *sql.DB
-	redis   *redis.Client
+	redis   func(command ...any) (any, error)
 	mariaDB bool
 	err     error
 }
@@ -54,7 +54,8 @@ func (d description) withSession(timeout time.Duration, work func(*session)) err
 	}
 	db.SetMaxOpenConns(1)
 	cache := redis.NewClient(&redis.Options{Addr: d.Redis.Addr, DisableIdentity: true, Protocol: 2, DialerRetries: 1, MaxRetries: -1, ReadTimeout: timeout})
-	s := &session{ctx: ctx, db: db, redis: cache, mariaDB: d.MySQL.Flavour == "mariadb"}
+	send := func(command ...any) (any, error) { return cache.Do(ctx, command...).Result() }
+	s := &session{ctx: ctx, db: db, redis: send, mariaDB: d.MySQL.Flavour == "mariadb"}
 	work(s)
 	return errors.Join(s.err, db.Close(), cache.Close())
 }
@@ -177,7 +178,7 @@ func (s *session) emptyRedis() {
 
 func (s *session) do(command ...any) (reply any) {
 	if s.err == nil {
-		reply, s.err = s.redis.Do(s.ctx, command...).Result()
+		reply, s.err = s.redis(command...)
 	}
 	return reply
 }

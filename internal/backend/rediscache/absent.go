@@ -12,8 +12,7 @@ import (
 // absentAtOnce is the number of keys in one EXISTS. It is small, because a single key that exists makes all of them be read.
 const absentAtOnce = 50
 
-// WithoutAbsent returns the keys that may exist. It takes one round trip, and reads no value.
-func (t *Target) WithoutAbsent(ctx context.Context, keys []string) (rest []string, err error) {
+func (t *redisTarget) WithoutAbsent(ctx context.Context, keys []string) (rest []string, err error) {
 	requests := make([]KeyRequest, len(keys))
 	for i, key := range keys {
 		requests[i] = KeyRequest{Key: key, LikelyAbsent: true}
@@ -38,7 +37,7 @@ func (t *Target) WithoutAbsent(ctx context.Context, keys []string) (rest []strin
 
 // skipAbsent answers the requests for groups of keys of which none exists, and returns the others. That takes one command for a
 // group, where a read takes three for each absent key.
-func (t *Target) skipAbsent(ctx context.Context, n *node, requests []KeyRequest, at []int, actuals []mapping.Actual) (rest []int, err error) {
+func (t *redisTarget) skipAbsent(ctx context.Context, n *node, requests []KeyRequest, at []int, actuals []mapping.Actual) (rest []int, err error) {
 	if !requests[0].LikelyAbsent || t.exists.recent() {
 		return at, nil
 	}

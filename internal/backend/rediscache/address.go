@@ -5,10 +5,7 @@ import (
 	"time"
 )
 
-// FollowAddress finds out anew where the target's keys are, as an application would that starts now. It asks the sentinels,
-// or the cluster, or over a new connection the server at the address. Open connections would otherwise stay with a former
-// primary for as long as that accepts writes. An error means that the address of a standalone server takes no new connection.
-func (t *Target) FollowAddress(ctx context.Context) error {
+func (t *redisTarget) FollowAddress(ctx context.Context) error {
 	f := t.fleet
 	select {
 	case f.asking <- struct{}{}:

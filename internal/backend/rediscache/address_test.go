@@ -11,7 +11,7 @@ import (
 
 func TestApply_GuardOfAnotherClusterSupersedesNothing(t *testing.T) {
 	t.Parallel()
-	as := func(cluster string) *Batch {
+	as := func(cluster string) Batch {
 		target := openTarget(t, shared, nil)
 		target.WriteAs(func() string { return cluster })
 		return begin(t, target)
@@ -27,9 +27,9 @@ func TestApply_GuardOfAnotherClusterSupersedesNothing(t *testing.T) {
 	expectOutcome(t, apply(t, own, set(other, 7, "lower"), set(other, 500, "same")), OutcomeForeignGuard, OutcomeApplied)
 }
 
-func openAt(t *testing.T, config Config) *Target {
+func openAt(t *testing.T, config Config) *redisTarget {
 	config.Name = "cache"
-	target, err := Open(config)
+	target, err := open(config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func openAt(t *testing.T, config Config) *Target {
 	return target
 }
 
-func followed(t *testing.T, target *Target) Identity {
+func followed(t *testing.T, target *redisTarget) Identity {
 	t.Helper()
 	err := target.FollowAddress(t.Context())
 	id, errAsked := target.Identity(t.Context())
@@ -79,7 +79,7 @@ func TestFollowAddress_AsksTheSentinelsAndDoesNotWaitForAFrozenOne(t *testing.T)
 }
 
 // stillAsking reports whether a question to a server has outlived its call.
-func stillAsking(target *Target) bool {
+func stillAsking(target *redisTarget) bool {
 	ended := make(chan struct{})
 	go func() { target.fleet.late.Wait(); close(ended) }()
 	select {

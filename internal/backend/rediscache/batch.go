@@ -10,10 +10,9 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// Batch is one round of writes: Begin, then read the rows, then Apply. It has one connection to each server of its
-// keys. It belongs to one goroutine.
-type Batch struct {
-	target *Target
+// redisBatch implements [Batch] with go-redis.
+type redisBatch struct {
+	target *redisTarget
 	layout *layout
 	parts  []*part // by the layout's nodes; nil for nodes without keys
 	timed  epoch   // see EnterTimedEpoch
@@ -45,18 +44,11 @@ type KeyPair struct {
 	Fields []mapping.Field // if there are any, a hash loses only these
 }
 
-// Begin opens a connection to each server of the keys, or to all servers if there are no keys, and reads the server's
-// clock. Apply must only write rows that were read after Begin returned. The caller must close the Batch.
-//
-// If a server of a cluster cannot serve, only its own keys are affected: Begin succeeds if another server can, and
-// Apply returns no outcome for these keys.
-func (t *Target) Begin(ctx context.Context, keys []string) (*Batch, error) {
+func (t *redisTarget) Begin(ctx context.Context, keys []string) (Batch, error) {
 	return t.BeginInEpoch(ctx, keys, 0)
 }
 
-// BeginInEpoch is [Target.Begin] for a batch whose writes are refused once another epoch has begun: see [Batch.InEpoch].
-// lastToken is the last token that the cluster has issued, as far as the caller knows.
-func (t *Target) BeginInEpoch(ctx context.Context, keys []string, lastToken uint64) (*Batch, error) {
+func (t *redisTarget) BeginInEpoch(ctx context.Context, keys []string, lastToken uint64) (Batch, error) {
 	if len(keys) > batchKeysMax {
 		return nil, fmt.Errorf("redis target %q: begin: %w: %d keys, at most %d", t.config.Name, ErrInvalid, len(keys), batchKeysMax)
 	}
@@ -65,9 +57,9 @@ func (t *Target) BeginInEpoch(ctx context.Context, keys []string, lastToken uint
 		return nil, t.fail(ctx, "begin", err)
 	}
 	if kept := t.takeKept(l, lastToken); kept != nil {
-		return &Batch{target: t, layout: l, parts: []*part{kept}}, nil
+		return &redisBatch{target: t, layout: l, parts: []*part{kept}}, nil
 	}
-	batch := &Batch{target: t, layout: l, parts: make([]*part, len(l.nodes))}
+	batch := &redisBatch{target: t, layout: l, parts: make([]*part, len(l.nodes))}
 	wanted, err := l.nodesOf(keys)
 	if err != nil {
 		t.fleet.recheck(l)
@@ -118,14 +110,9 @@ func (l *layout) nodesOf(keys []string) ([]int, error) {
 	return nodes, nil
 }
 
-// InEpoch reports whether the batch belongs to an epoch. It does not after [Target.Begin], without [Target.WriteAs], and if the
-// account may not use markers. In a Redis Cluster, only [Batch.EnterTimedEpoch] decides that.
-func (b *Batch) InEpoch() bool { return b.epoch().id != "" }
+func (b *redisBatch) InEpoch() bool { return b.epoch().id != "" }
 
-// Backdate reports whether the batch may write rows that were read after readAt, although that is before its Begin. It may if that
-// was recently, and its epoch had begun by then. The deadline then counts from readAt, and no key is written that was invalidated
-// since. The caller must know that this process has not written the keys since, either.
-func (b *Batch) Backdate(readAt time.Time) bool {
+func (b *redisBatch) Backdate(readAt time.Time) bool {
 	isTooOld := func(p *part) bool {
 		return p != nil && p.began.Sub(readAt) > b.target.config.Deadline/backdatedPerDeadline
 	}
@@ -141,11 +128,7 @@ func (b *Batch) Backdate(readAt time.Time) bool {
 	return true
 }
 
-// Apply executes the writes that the guards allow, for at most 1,000 keys, on servers that Begin has connected to. The
-// outcomes are in the order of writes. Those that were read before an error are final. After an error, except
-// ErrInvalid, the Batch has ended for the keys of the failed server only. If several writes have the same key, the
-// highest token wins, in any order.
-func (b *Batch) Apply(ctx context.Context, writes []Guarded) ([]Outcome, error) {
+func (b *redisBatch) Apply(ctx context.Context, writes []Guarded) ([]Outcome, error) {
 	outcomes := make([]Outcome, len(writes))
 	if err := b.validateWrites(writes); err != nil {
 		return outcomes, fmt.Errorf("redis target %q: apply: %w", b.target.config.Name, err)
@@ -170,9 +153,7 @@ func (b *Batch) Apply(ctx context.Context, writes []Guarded) ([]Outcome, error) 
 	})
 }
 
-// Invalidate removes at most 1,000 data keys, except those of another type than their Only, and makes later Applies
-// refuse writes whose Begin was earlier. Its errors are those of Apply. It is always safe to repeat.
-func (b *Batch) Invalidate(ctx context.Context, pairs []KeyPair) error {
+func (b *redisBatch) Invalidate(ctx context.Context, pairs []KeyPair) error {
 	if err := b.validatePairs(pairs); err != nil {
 		return fmt.Errorf("redis target %q: invalidate: %w", b.target.config.Name, err)
 	}
@@ -210,7 +191,7 @@ func (s share) callKeys(i int) int {
 }
 
 // each calls do for every server with its share, in parallel. It returns the errors of all servers.
-func (b *Batch) each(n int, key func(i int) string, do func(p *part, own share) error) error {
+func (b *redisBatch) each(n int, key func(i int) string, do func(p *part, own share) error) error {
 	if b.layout.owner == nil {
 		return do(b.parts[0], share{n: n})
 	}
@@ -229,7 +210,7 @@ func (b *Batch) each(n int, key func(i int) string, do func(p *part, own share) 
 	return errors.Join(faults...)
 }
 
-func (b *Batch) shares(n int, key func(i int) string) (shares []share, missing bool) {
+func (b *redisBatch) shares(n int, key func(i int) string) (shares []share, missing bool) {
 	slots := make([]uint16, n)
 	shares = make([]share, len(b.parts))
 	for i := range n {
@@ -253,8 +234,7 @@ func (b *Batch) shares(n int, key func(i int) string) (shares []share, missing b
 	return shares, missing
 }
 
-// Close returns the connections to their pools, or closes those with outstanding replies. It may be called twice.
-func (b *Batch) Close() {
+func (b *redisBatch) Close() {
 	for at, p := range b.parts {
 		switch {
 		case p == nil:
@@ -266,7 +246,7 @@ func (b *Batch) Close() {
 	}
 }
 
-func (b *Batch) validateWrites(writes []Guarded) error {
+func (b *redisBatch) validateWrites(writes []Guarded) error {
 	if len(writes) > batchKeysMax {
 		return fmt.Errorf("%w: %d keys, at most %d", ErrInvalid, len(writes), batchKeysMax)
 	}
@@ -293,7 +273,7 @@ func (b *Batch) validateWrites(writes []Guarded) error {
 	return nil
 }
 
-func (b *Batch) validatePairs(pairs []KeyPair) error {
+func (b *redisBatch) validatePairs(pairs []KeyPair) error {
 	if len(pairs) > batchKeysMax {
 		return fmt.Errorf("%w: %d keys, at most %d", ErrInvalid, len(pairs), batchKeysMax)
 	}
@@ -305,7 +285,7 @@ func (b *Batch) validatePairs(pairs []KeyPair) error {
 	return nil
 }
 
-func (b *Batch) validatePair(pair KeyPair) error {
+func (b *redisBatch) validatePair(pair KeyPair) error {
 	if pair.Key == "" || pair.Guard == "" || pair.Key == pair.Guard {
 		return fmt.Errorf("%w: key %q with guard %q: two different names are needed", ErrInvalid, pair.Key, pair.Guard)
 	}

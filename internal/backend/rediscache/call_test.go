@@ -13,7 +13,7 @@ func TestApplyCalls_TakeOneAllocationAKey(t *testing.T) {
 	for i := range keys {
 		writes = append(writes, set(fmt.Sprint("key:", i), uint64(i+1_000), "value"))
 	}
-	p := &part{target: &Target{}}
+	p := &part{target: &redisTarget{}}
 	if n := testing.AllocsPerRun(20, func() { p.applyCalls(writes, share{n: keys}, "all") }); n > keys+20 {
 		t.Errorf("%d keys take %v allocations", keys, n)
 	}

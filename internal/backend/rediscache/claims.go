@@ -41,8 +41,7 @@ type Claims struct {
 	Renewed       map[string]time.Time // by the owners that were asked for; like Now, by the server's clock
 }
 
-// ReadClaims reads the claims, and when some owners have renewed theirs. The text is only sent if it differs from the known one.
-func (t *Target) ReadClaims(ctx context.Context, known Claims, owners []string) (Claims, error) {
+func (t *redisTarget) ReadClaims(ctx context.Context, known Claims, owners []string) (Claims, error) {
 	answer, err := t.runOnClaims(ctx, readClaims, append([]string{known.Version}, owners...))
 	if err != nil {
 		return Claims{}, err
@@ -68,9 +67,7 @@ func (t *Target) ReadClaims(ctx context.Context, known Claims, owners []string) 
 	return read, nil
 }
 
-// WriteClaims replaces the text, renews an owner's claims, and forgets the times of owners that are gone. An empty text removes
-// the hash. It returns false, and changes nothing, if the text has changed since it was read.
-func (t *Target) WriteClaims(ctx context.Context, read Claims, text, owner string, gone []string) (bool, error) {
+func (t *redisTarget) WriteClaims(ctx context.Context, read Claims, text, owner string, gone []string) (bool, error) {
 	version := rand.Text()
 	switch text {
 	case "":
@@ -83,7 +80,7 @@ func (t *Target) WriteClaims(ctx context.Context, read Claims, text, owner strin
 	return answer == int64(1), err
 }
 
-func (t *Target) runOnClaims(ctx context.Context, s script, args []string) (any, error) {
+func (t *redisTarget) runOnClaims(ctx context.Context, s script, args []string) (any, error) {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return nil, t.fail(ctx, "claims", err)

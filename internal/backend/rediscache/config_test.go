@@ -35,14 +35,14 @@ func TestOpen_RefusesWhatCannotWork(t *testing.T) {
 	} {
 		config := good
 		change(&config)
-		if target, err := Open(config); !errors.Is(err, ErrConfig) {
+		if target, err := open(config); !errors.Is(err, ErrConfig) {
 			t.Errorf("%s: %v, %v", name, target, err)
 		}
 	}
 	for _, config := range []Config{good, {Name: "c", Addr: "127.0.0.1:1", Deadline: time.Second, GuardTTL: 4 * time.Second},
 		{Name: "c", Kind: Sentinel, Addrs: []string{"127.0.0.1:1"}, MasterName: "shop", DB: 3},
 		{Name: "c", Kind: Cluster, Addrs: []string{"127.0.0.1:1", "127.0.0.1:2"}, Confirm: Confirm{Replicas: 1, AOF: true}}} {
-		target, err := Open(config)
+		target, err := open(config)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -40,9 +40,9 @@ func atLeast(version string, least [2]int) bool {
 	return err == nil && err2 == nil && (major > least[0] || major == least[0] && minor >= least[1])
 }
 
-// queue adds the request for a confirmation to the pipeline with the writes. The server's answer refers to the last
+// queueConfirmation adds the request for a confirmation to the pipeline with the writes. The server's answer refers to the last
 // writes of the same connection, so on another connection it could confirm at once, without these writes.
-func (c Confirm) queue(ctx context.Context, pipe redis.Pipeliner) *redis.Cmd {
+func queueConfirmation(ctx context.Context, c Confirm, pipe redis.Pipeliner) *redis.Cmd {
 	if !c.wanted() {
 		return nil
 	}
@@ -59,12 +59,12 @@ func (c Confirm) queue(ctx context.Context, pipe redis.Pipeliner) *redis.Cmd {
 	return cmd
 }
 
-// check sets the outcomes of writes that were not confirmed. Without an answer they are unknown.
-func (c Confirm) check(ctx context.Context, answer *redis.Cmd, calls []*call) error {
+// checkConfirmation sets the outcomes of writes that were not confirmed. Without an answer they are unknown.
+func checkConfirmation(ctx context.Context, c Confirm, answer *redis.Cmd, calls []*call) error {
 	if answer == nil {
 		return nil
 	}
-	outcome, err := c.read(ctx, answer)
+	outcome, err := readConfirmation(ctx, c, answer)
 	if err == nil {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (c Confirm) check(ctx context.Context, answer *redis.Cmd, calls []*call) er
 	return err
 }
 
-func (c Confirm) read(ctx context.Context, answer *redis.Cmd) (Outcome, error) {
+func readConfirmation(ctx context.Context, c Confirm, answer *redis.Cmd) (Outcome, error) {
 	// The reply is read before the error, because after a broken connection the client also sets the error on replies
 	// that it has read.
 	local, replicas := int64(1), int64(0)

@@ -49,7 +49,7 @@ func clusterWorld(t testing.TB) (*world, *services.RedisCluster) {
 }
 
 // open opens a target. Without change, its deadline is long, so that a test has time between Begin and Apply.
-func (w *world) open(t testing.TB, change func(*Config)) *Target {
+func (w *world) open(t testing.TB, change func(*Config)) *redisTarget {
 	t.Helper()
 	config := w.config
 	if change == nil {
@@ -57,7 +57,7 @@ func (w *world) open(t testing.TB, change func(*Config)) *Target {
 	} else {
 		change(&config)
 	}
-	target, err := Open(config)
+	target, err := open(config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func conformTokens(t *testing.T, w *world) {
 	}
 }
 
-func beginFor(t testing.TB, target *Target, keys []string) *Batch {
+func beginFor(t testing.TB, target *redisTarget, keys []string) Batch {
 	t.Helper()
 	batch, err := target.Begin(t.Context(), keys)
 	if err != nil {
@@ -180,7 +180,7 @@ func beginFor(t testing.TB, target *Target, keys []string) *Batch {
 
 func (w *world) fields(t testing.TB, key string) map[string]string {
 	t.Helper()
-	fields, err := w.at(key).Client.HGetAll(context.Background(), key).Result()
+	fields, err := services.GoRedis(w.at(key)).HGetAll(context.Background(), key).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -323,7 +323,7 @@ func conformClockBack(t *testing.T, w *world) {
 	target := w.open(t, nil)
 	keys := keysOf(t, 20)
 	batch := beginFor(t, target, keys)
-	for _, p := range batch.parts {
+	for _, p := range partsOf(batch) {
 		if p != nil {
 			p.began = p.began.Add(-time.Second) // as if the server's clock had paused for a second
 		}

@@ -61,6 +61,12 @@
 // In a cluster a script call can only have keys of one slot, so it usually has one key: see single.go. A Batch has one connection to
 // each primary of its keys. If one fails, the outcomes of the others remain valid.
 //
+// # The boundary
+//
+// Importers see only the interfaces of api.go and plain data. No exported type leads to a type of go-redis, not even through an
+// unexported field or method, because the compiler would then generate some 1,500 methods of that library again in each importer.
+// (TestBoundary_ImportersCannotReachGoRedis in cluster_test)
+//
 // # Ownership
 //
 // A Target owns its pools, one a server, and may be shared. A Batch owns its connections, belongs to one goroutine, and

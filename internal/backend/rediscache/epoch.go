@@ -46,7 +46,7 @@ return 1
 `)
 
 // epochKey returns "" if the target has no epochs, or only timed ones.
-func (t *Target) epochKey() string {
+func (t *redisTarget) epochKey() string {
 	writer := t.writerName()
 	if writer == "" || t.config.Kind == Cluster {
 		return ""
@@ -54,8 +54,7 @@ func (t *Target) epochKey() string {
 	return epochPrefix + writer + ":" + t.config.Name // two targets may be the same server
 }
 
-// WhyWithoutEpochs returns why the batches of the target belong to no epoch, or "" if they do. It does not wait for the server.
-func (t *Target) WhyWithoutEpochs() string {
+func (t *redisTarget) WhyWithoutEpochs() string {
 	switch {
 	case t.epochs.awaited.Load():
 		return "its target is a Redis Cluster, and the leader is new, a write has just failed, or an upgrade is not finished"
@@ -177,8 +176,7 @@ func (p *part) newEpoch(ctx context.Context, key string, lastToken uint64) (id s
 	return id, nil
 }
 
-// RemoveEpochOf removes the key of the epoch that a former cluster has kept for one of its targets.
-func (t *Target) RemoveEpochOf(ctx context.Context, cluster, target string) error {
+func (t *redisTarget) RemoveEpochOf(ctx context.Context, cluster, target string) error {
 	if t.config.Kind == Cluster {
 		return nil
 	}

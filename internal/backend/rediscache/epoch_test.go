@@ -11,7 +11,7 @@ import (
 )
 
 // leader returns a target of one process of a cluster that only this test uses.
-func leader(t *testing.T, s *server, change func(*Config)) *Target {
+func leader(t *testing.T, s *server, change func(*Config)) *redisTarget {
 	t.Helper()
 	target := openTarget(t, s, func(c *Config) {
 		c.Name = keyOf(t, "cache")
@@ -23,7 +23,7 @@ func leader(t *testing.T, s *server, change func(*Config)) *Target {
 	return target
 }
 
-func beginInEpoch(t *testing.T, target *Target, lastToken uint64) *Batch {
+func beginInEpoch(t *testing.T, target *redisTarget, lastToken uint64) Batch {
 	t.Helper()
 	batch, err := target.BeginInEpoch(t.Context(), nil, lastToken)
 	if err != nil {
@@ -39,7 +39,7 @@ func sole(g Guarded) Guarded {
 }
 
 // applyAlone applies writes in a batch of their own.
-func applyAlone(t *testing.T, target *Target, writes ...Guarded) []Outcome {
+func applyAlone(t *testing.T, target *redisTarget, writes ...Guarded) []Outcome {
 	t.Helper()
 	batch := beginInEpoch(t, target, writes[0].Token)
 	defer batch.Close()
@@ -113,7 +113,7 @@ func TestEpoch_EndsWithAWriteWithoutAnAnswer(t *testing.T) {
 	s := ownServer(t)
 	target, key := leader(t, s, nil), keyOf(t, "k")
 	late, broken := beginInEpoch(t, target, 7), beginInEpoch(t, target, 7) // late stands for the packet of broken
-	s.do(t, "CLIENT", "KILL", "ID", broken.parts[0].conn.ClientID(t.Context()).Val())
+	s.do(t, "CLIENT", "KILL", "ID", partsOf(broken)[0].conn.ClientID(t.Context()).Val())
 	_, err := broken.Apply(t.Context(), []Guarded{sole(set(key, 7, "old"))})
 	expectOver(t, err, ErrUnreachable)
 	expectAll(t, applyAlone(t, target, sole(set(key, 7, "new"))), OutcomeApplied)
@@ -229,7 +229,7 @@ func TestKept_BatchIsUsedAgainOnlyWhileItIsFreshAndSettled(t *testing.T) {
 	// next closes a batch of some age, and reports whether the next one has its connection and clock.
 	next := func(age time.Duration, write Guarded) bool {
 		batch := beginInEpoch(t, target, 7)
-		p := batch.parts[0]
+		p := partsOf(batch)[0]
 		apply(t, batch, write)
 		p.began = time.Now().Add(-age)
 		batch.Close()
@@ -238,7 +238,7 @@ func TestKept_BatchIsUsedAgainOnlyWhileItIsFreshAndSettled(t *testing.T) {
 		}
 		following := beginInEpoch(t, target, 7)
 		defer following.Close()
-		return following.parts[0] == p
+		return partsOf(following)[0] == p
 	}
 	const justBegun = -time.Hour // however slow the machine is
 	shared.do(t, "RPUSH", key+"foreign", "job")
@@ -285,7 +285,7 @@ func TestBackdate_KeepsTheRulesOfAnEarlierBegin(t *testing.T) {
 
 	readAt = time.Now()
 	batch = beginInEpoch(t, target, 7)
-	batch.parts[0].began = readAt.Add(defaultDeadline/2 + time.Millisecond)
+	partsOf(batch)[0].began = readAt.Add(defaultDeadline/2 + time.Millisecond)
 	if batch.Backdate(readAt) {
 		t.Error("a row may be written that was read more than half a deadline ago")
 	}

@@ -30,7 +30,7 @@ func TestBatch_KilledConnectionEndsIt(t *testing.T) {
 	target := openTarget(t, s, nil)
 	key := keyOf(t, "k")
 	batch := begin(t, target)
-	id, err := batch.parts[0].conn.ClientID(t.Context()).Result()
+	id, err := partsOf(batch)[0].conn.ClientID(t.Context()).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -268,7 +268,7 @@ func TestApply_RepliesReadBeforeTheConnectionBrokeAreKept(t *testing.T) {
 	t.Parallel()
 	apply(t, begin(t, openTarget(t, shared, nil)), set(keyOf(t, "warm"), 1, "loads the script"))
 	address, cutAfter := cuttingProxy(t, shared.addr)
-	target, err := Open(Config{Name: "cache", Addr: address})
+	target, err := open(Config{Name: "cache", Addr: address})
 	if err != nil {
 		t.Fatal(err)
 	}

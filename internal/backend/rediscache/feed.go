@@ -13,16 +13,11 @@ import (
 	"github.com/redis/go-redis/v9/push"
 )
 
-// Feed is a [Sweep] on connections of its own, on which the servers report the names of the keys with a prefix that anybody else
-// writes, or that expire. Like a Sweep it belongs to one goroutine, cannot be used after an error, and must be closed.
-//
-// The reports arrive with the replies to the Feed's calls. They may name keys of other databases, and keys that are gone.
-type Feed struct {
-	*Sweep
+// redisFeed implements [Feed] with go-redis.
+type redisFeed struct {
+	*redisSweep
 
-	// Refusal is the answer of a server that does not report, or "" if all do.
-	Refusal string
-
+	refusal   string
 	clients   []*redis.Client
 	listeners []*listener
 }
@@ -44,13 +39,12 @@ func (l *listener) HandlePushNotification(_ context.Context, _ push.Notification
 	return nil
 }
 
-// BeginFeed connects to every primary, and asks it to report the keys with a prefix from now on.
-func (t *Target) BeginFeed(ctx context.Context, prefix string) (*Feed, error) {
+func (t *redisTarget) BeginFeed(ctx context.Context, prefix string) (Feed, error) {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return nil, t.fail(ctx, "track keys", err)
 	}
-	f := &Feed{Sweep: &Sweep{target: t, layout: l, sizes: make([]uint64, len(l.nodes))}}
+	f := &redisFeed{redisSweep: &redisSweep{target: t, layout: l, sizes: make([]uint64, len(l.nodes))}}
 	servers := make([]Server, len(l.nodes))
 	for at := range l.nodes {
 		if servers[at], err = f.connect(ctx, at, prefix); err != nil {
@@ -62,7 +56,7 @@ func (t *Target) BeginFeed(ctx context.Context, prefix string) (*Feed, error) {
 	return f, nil
 }
 
-func (f *Feed) connect(ctx context.Context, at int, prefix string) (server Server, err error) {
+func (f *redisFeed) connect(ctx context.Context, at int, prefix string) (server Server, err error) {
 	options := clientOptions(f.target.config, f.layout.nodes[at].addr)
 	options.Protocol = 3 // only this one carries reports and replies on one connection
 	options.Dialer = feedDialer(options)
@@ -84,7 +78,7 @@ func (f *Feed) connect(ctx context.Context, at int, prefix string) (server Serve
 
 	err = track(ctx, conn, prefix)
 	if _, refused := errors.AsType[redis.Error](err); refused {
-		f.Refusal = err.Error()
+		f.refusal = err.Error()
 		return server, nil
 	}
 	return server, err
@@ -125,8 +119,9 @@ func track(ctx context.Context, conn *redis.Conn, prefix string) error {
 	return conn.Do(ctx, "client", "tracking", "on", "bcast", "prefix", prefix, "noloop").Err()
 }
 
-// Reported returns the names that have arrived since its last call.
-func (f *Feed) Reported() (names []string) {
+func (f *redisFeed) Refusal() string { return f.refusal }
+
+func (f *redisFeed) Reported() (names []string) {
 	for _, l := range f.listeners {
 		names = append(names, l.names...)
 		l.names = nil
@@ -134,19 +129,14 @@ func (f *Feed) Reported() (names []string) {
 	return names
 }
 
-// Poll receives the reports of all writes that the servers have acknowledged so far.
-//
-// That takes two round trips. Redis sends its reports at the end of each turn of its event loop, and its I/O threads may acknowledge a
-// write before that. So the first reply can overtake a report. The second command runs in a later turn, and its reply cannot.
-func (f *Feed) Poll(ctx context.Context) error {
+func (f *redisFeed) Poll(ctx context.Context) error {
 	if err := f.Receive(ctx); err != nil {
 		return err
 	}
 	return f.Receive(ctx)
 }
 
-// Receive receives the reports that the servers have sent so far, so that they need not buffer them.
-func (f *Feed) Receive(ctx context.Context) error {
+func (f *redisFeed) Receive(ctx context.Context) error {
 	err := atOnce(len(f.conns), func(at int) error { return f.conns[at].Time(ctx).Err() })
 	if err != nil {
 		return f.fail(ctx, "track keys", err)
@@ -154,8 +144,7 @@ func (f *Feed) Receive(ctx context.Context) error {
 	return nil
 }
 
-// Verify returns an error if the target has other primaries by now, whose keys the Feed would miss.
-func (f *Feed) Verify(ctx context.Context) error {
+func (f *redisFeed) Verify(ctx context.Context) error {
 	now, err := f.target.fleet.layout(ctx)
 	if err == nil && !slices.Equal(now.nodes, f.layout.nodes) {
 		err = fmt.Errorf("%w: the target has other servers now", ErrNotPrimary)
@@ -169,9 +158,8 @@ func (f *Feed) Verify(ctx context.Context) error {
 	return nil
 }
 
-// Close closes the connections.
-func (f *Feed) Close() {
-	f.Sweep.Close()
+func (f *redisFeed) Close() {
+	f.redisSweep.Close()
 	for _, client := range f.clients {
 		_ = client.Close() // errors of calls were returned by those calls
 	}

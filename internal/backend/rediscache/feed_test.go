@@ -28,7 +28,7 @@ func burst(t *testing.T, prefix string) error {
 
 // feedThrough returns a feed on a real Redis. The first bytes that Redis sends once the feed has begun are given to interfere,
 // instead of being forwarded.
-func feedThrough(t *testing.T, prefix string, interfere func(client io.Writer, server io.Reader, first []byte) error) *Feed {
+func feedThrough(t *testing.T, prefix string, interfere func(client io.Writer, server io.Reader, first []byte) error) Feed {
 	t.Helper()
 	shared.ensure(t)
 	var begun atomic.Bool
@@ -59,7 +59,7 @@ func feedThrough(t *testing.T, prefix string, interfere func(client io.Writer, s
 	return feed
 }
 
-func expectBurst(t *testing.T, feed *Feed) {
+func expectBurst(t *testing.T, feed Feed) {
 	t.Helper()
 	for range 2 {
 		if err := feed.Poll(t.Context()); err != nil {
@@ -128,7 +128,7 @@ func TestFeed_PollHasEveryAcknowledgedWriteWithIOThreads(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	server := services.OwnRedis(t, "--io-threads", "4")
-	target, err := Open(Config{Name: "cache", Addr: proxy(t, server.Addr, forwardReportsLate)})
+	target, err := open(Config{Name: "cache", Addr: proxy(t, server.Addr, forwardReportsLate)})
 	if err != nil {
 		t.Fatal(err)
 	}

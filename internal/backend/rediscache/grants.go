@@ -12,18 +12,15 @@ const passwordPlaceholder = "REPLACE_WITH:>PASSWORD"
 
 const resets = "resetkeys resetchannels"
 
-// Grants returns the command that gives an account the smallest rights for deliveries, comparisons and repairs of a
-// mapping: all commands that they send, also in scripts, on the mapping's keys and guards.
-func (t *Target) Grants(account string, m *mapping.Mapping) string {
+func (t *redisTarget) Grants(account string, m *mapping.Mapping) string {
 	return strings.Join([]string{"ACL SETUSER", account, "on", passwordPlaceholder, resets, "-@all", t.rules(m)}, " ")
 }
 
-// AddedGrants returns the command that adds the permissions of [Target.Grants] to the target's own account, and revokes none.
-func (t *Target) AddedGrants(m *mapping.Mapping) string {
+func (t *redisTarget) AddedGrants(m *mapping.Mapping) string {
 	return "ACL SETUSER " + aclWord(cmp.Or(t.config.Username, "default")) + " " + t.rules(m)
 }
 
-func (t *Target) rules(m *mapping.Mapping) string {
+func (t *redisTarget) rules(m *mapping.Mapping) string {
 	keys, guards := m.KeyPatterns()
 	var words []string
 	for _, pattern := range append(append(keys, guards...), markerPrefix+"*") {
@@ -74,7 +71,7 @@ func aclWord(s string) string {
 	return s
 }
 
-func (t *Target) commands(m *mapping.Mapping) []string {
+func (t *redisTarget) commands(m *mapping.Mapping) []string {
 	spec := m.Spec()
 	// For each connection, for the scripts around a value, and for reading guards.
 	commands := []string{"hello", "time", "info", "evalsha", "script|load", "hmget", "hget", "hset", "hdel", "pexpire", "pttl", "type", "unlink"}

@@ -11,7 +11,7 @@ import (
 )
 
 // use does with a mapping's keys what deliveries, comparisons, repairs and the display of a key do.
-func use(ctx context.Context, target *Target, m *mapping.Mapping) error {
+func use(ctx context.Context, target *redisTarget, m *mapping.Mapping) error {
 	tuples := [][]string{{"1"}, {"2"}, {"3"}} // written, removed, and of another type
 	var writes []Guarded
 	var keys, guards []string

@@ -18,8 +18,7 @@ type GuardState struct {
 	TTLMillis         int64  // until the guard expires; 0 with Present means never
 }
 
-// Guards returns the state of at most 1,000 guards, in the given order.
-func (t *Target) Guards(ctx context.Context, guards []string) ([]GuardState, error) {
+func (t *redisTarget) Guards(ctx context.Context, guards []string) ([]GuardState, error) {
 	if len(guards) > batchKeysMax {
 		return nil, fmt.Errorf("redis target %q: guards: %w: %d keys, at most %d", t.config.Name, ErrInvalid, len(guards), batchKeysMax)
 	}

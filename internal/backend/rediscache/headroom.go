@@ -92,5 +92,4 @@ func forFullServer(calls []*call) []*call {
 	return calls
 }
 
-// MayEvict reports whether the user has chosen that changes add keys to a full server.
-func (t *Target) MayEvict() bool { return t.config.WhenFull == WhenFullEvict }
+func (t *redisTarget) MayEvict() bool { return t.config.WhenFull == WhenFullEvict }

@@ -23,7 +23,7 @@ func crowded(t *testing.T, policy string, options ...string) (s *server, require
 }
 
 // flood applies writes for the keys 0 to n-1, and counts those that found no room.
-func flood(t *testing.T, target *Target, n int, write func(key string) Guarded) (leftOut int) {
+func flood(t *testing.T, target *redisTarget, n int, write func(key string) Guarded) (leftOut int) {
 	for first := 0; first < n; first += 500 {
 		var writes []Guarded
 		for i := first; i < first+500; i++ {

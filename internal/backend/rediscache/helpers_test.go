@@ -11,14 +11,14 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-func openTarget(t testing.TB, s *server, change func(*Config)) *Target {
+func openTarget(t testing.TB, s *server, change func(*Config)) *redisTarget {
 	t.Helper()
 	s.ensure(t)
 	config := Config{Name: "cache", Addr: s.addr}
 	if change != nil {
 		change(&config)
 	}
-	target, err := Open(config)
+	target, err := open(config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func openTarget(t testing.TB, s *server, change func(*Config)) *Target {
 	return target
 }
 
-func begin(t testing.TB, target *Target) *Batch {
+func begin(t testing.TB, target *redisTarget) Batch {
 	t.Helper()
 	batch, err := target.Begin(t.Context(), nil)
 	if err != nil {
@@ -42,20 +42,20 @@ func begin(t testing.TB, target *Target) *Batch {
 
 // afterFence begins a batch in a later millisecond than all invalidates. Within the same millisecond, the fence refuses
 // writes.
-func afterFence(t testing.TB, target *Target) *Batch {
+func afterFence(t testing.TB, target *redisTarget) Batch {
 	t.Helper()
 	fence := begin(t, target)
 	fence.Close()
 	for {
 		batch := begin(t, target)
-		if batch.parts[0].beginMillis > fence.parts[0].beginMillis {
+		if partsOf(batch)[0].beginMillis > partsOf(fence)[0].beginMillis {
 			return batch
 		}
 		batch.Close()
 	}
 }
 
-func apply(t testing.TB, batch *Batch, writes ...Guarded) []Outcome {
+func apply(t testing.TB, batch Batch, writes ...Guarded) []Outcome {
 	t.Helper()
 	outcomes, err := batch.Apply(t.Context(), writes)
 	if err != nil {
@@ -150,4 +150,12 @@ func (s *server) do(t testing.TB, args ...any) any {
 }
 
 // only returns the server of a target that has one server.
-func (t *Target) only() *node { return t.fleet.current.Load().nodes[0] }
+func (t *redisTarget) only() *node { return t.fleet.current.Load().nodes[0] }
+
+func partsOf(batch Batch) []*part { return batch.(*redisBatch).parts }
+
+func open(config Config) (*redisTarget, error) {
+	target, err := Open(config)
+	opened, _ := target.(*redisTarget)
+	return opened, err
+}

@@ -86,7 +86,7 @@ func (h *hints) isBulk(writes []Guarded, now time.Time) (bulk bool) {
 }
 
 // hintUnguarded makes all keys with some prefixes count as changed, for at least as long as a guard lasts.
-func (t *Target) hintUnguarded(ctx context.Context, l *layout, prefixes []string) (err error) {
+func (t *redisTarget) hintUnguarded(ctx context.Context, l *layout, prefixes []string) (err error) {
 	h := &t.sdk.hints
 	if h.refused.recent() {
 		return ErrDenied
@@ -110,7 +110,7 @@ func (t *Target) hintUnguarded(ctx context.Context, l *layout, prefixes []string
 	return err
 }
 
-func (t *Target) sendHint(ctx context.Context, l *layout, prefixes []string) error {
+func (t *redisTarget) sendHint(ctx context.Context, l *layout, prefixes []string) error {
 	at, err := l.nodeOf(slotOf(hintsKey))
 	if err != nil {
 		return err

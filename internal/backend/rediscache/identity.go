@@ -80,7 +80,7 @@ func (i Identity) Evicted() (keys uint64) {
 }
 
 // identify returns the identity for the servers of a layout. Servers that were not asked are zero.
-func (t *Target) identify(l *layout, servers []Server) Identity {
+func (t *redisTarget) identify(l *layout, servers []Server) Identity {
 	identity := Identity{Role: RolePrimary}
 	lives := []string{string(t.config.Kind)}
 	for i, s := range servers {

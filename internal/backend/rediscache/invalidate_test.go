@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-func invalidate(t testing.TB, target *Target, keys ...string) {
+func invalidate(t testing.TB, target *redisTarget, keys ...string) {
 	t.Helper()
 	batch := begin(t, target)
 	defer batch.Close()
@@ -185,7 +185,7 @@ func TestApply_ConcurrentWorkersNeverLeaveAStaleValue(t *testing.T) {
 
 // deliver repeats until the event is settled, as the outbox does. With alsoInvalidate it removes the key between its
 // read and its apply, so that all running writes are refused, including its own.
-func deliver(ctx context.Context, target *Target, key string, token uint64, alsoInvalidate bool, read func() string) error {
+func deliver(ctx context.Context, target *redisTarget, key string, token uint64, alsoInvalidate bool, read func() string) error {
 	for {
 		batch, err := target.Begin(ctx, []string{key})
 		if err != nil {

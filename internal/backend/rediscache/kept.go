@@ -13,7 +13,7 @@ const keptPartsMax = 4
 // keep offers the part of a closed batch to the next BeginInEpoch, which saves a round trip for each batch of a steady flow.
 // An earlier Begin is as safe as a later one: it only makes the server refuse more writes. keep reports whether the part
 // was kept.
-func (t *Target) keep(p *part) bool {
+func (t *redisTarget) keep(p *part) bool {
 	if !p.settledSole || !p.fresh() {
 		return false
 	}
@@ -26,7 +26,7 @@ func (t *Target) keep(p *part) bool {
 }
 
 // takeKept returns a kept part that can be used with a layout, or nil.
-func (t *Target) takeKept(l *layout, lastToken uint64) *part {
+func (t *redisTarget) takeKept(l *layout, lastToken uint64) *part {
 	for {
 		var p *part
 		select {

@@ -33,7 +33,7 @@ func spread(cluster *services.RedisCluster, keys []string) map[int][]string {
 }
 
 // applyAgain begins again until every write is settled, as the outbox does.
-func applyAgain(t *testing.T, target *Target, keys []string, writes []Guarded) {
+func applyAgain(t *testing.T, target *redisTarget, keys []string, writes []Guarded) {
 	t.Helper()
 	harness.Until(t, "all is settled", func() bool {
 		batch, err := target.Begin(t.Context(), keys)
@@ -109,7 +109,7 @@ func TestCluster_SlotsThatNobodyServesSnoozeAndCostNoOthers(t *testing.T) {
 			orphans = append(orphans, key)
 		}
 	}
-	harness.Until(t, "the cluster serves", func() bool { return s.Client.Exists(t.Context(), served[0]).Err() == nil })
+	harness.Until(t, "the cluster serves", func() bool { return s.Serves(served[0]) })
 	target := (&world{config: Config{Name: "cache", Kind: Cluster, Addrs: []string{s.Addr}}}).open(t, nil)
 	all := slices.Concat(orphans, served)
 	writes := each(all, func(key string) Guarded { return set(key, 1, "v") })
@@ -276,8 +276,8 @@ func TestCluster_SlotThatMovesDuringASweepEndsIt(t *testing.T) {
 	keys := keysOf(t, 30)
 	apply(t, beginFor(t, target, keys), each(keys, func(key string) Guarded { return set(key, 1, "v") })...)
 	sweep := beginSweep(t, target)
-	at := slices.IndexFunc(cluster.Primaries, func(p *services.RedisServer) bool { return p.Addr == sweep.layout.nodes[2].addr })
-	to := slices.IndexFunc(cluster.Primaries, func(p *services.RedisServer) bool { return p.Addr == sweep.layout.nodes[0].addr })
+	at := slices.IndexFunc(cluster.Primaries, func(p *services.RedisServer) bool { return p.Addr == sweep.(*redisSweep).layout.nodes[2].addr })
+	to := slices.IndexFunc(cluster.Primaries, func(p *services.RedisServer) bool { return p.Addr == sweep.(*redisSweep).layout.nodes[0].addr })
 	moved := spread(cluster, keys)[at][0]
 	part, err := sweep.Scan(t.Context(), globOf(keys[0])+"*", 0)
 	for err == nil && part.Cursor>>cursorBits == 0 {
@@ -358,7 +358,7 @@ func TestSentinel_GivenUpPrimaryConfirmsNothing(t *testing.T) {
 			return false
 		}
 		defer batch.Close()
-		return batch.parts[0].node.addr == watched.Primary.Addr
+		return partsOf(batch)[0].node.addr == watched.Primary.Addr
 	})
 }
 
@@ -380,7 +380,7 @@ func TestSentinel_ReplacedPrimaryIsLeftWithoutAnError(t *testing.T) {
 		t.Fatal("the test shows nothing")
 	}
 	known.asked = time.Now().Add(-sentinelAge)
-	if batch := begin(t, target); batch.parts[0].node.addr != watched.Primary.Addr {
+	if batch := begin(t, target); partsOf(batch)[0].node.addr != watched.Primary.Addr {
 		t.Errorf("the batch is on the old primary")
 	}
 }
@@ -394,7 +394,7 @@ func TestSentinel_AnnouncedFailoverIsFollowedAtOnce(t *testing.T) {
 	target.fleet.current.Load().asked = time.Now().Add(time.Hour) // so that polling cannot help
 
 	watched.Failover()
-	if got := begin(t, target).parts[0].node.addr; got != watched.Primary.Addr {
+	if got := partsOf(begin(t, target))[0].node.addr; got != watched.Primary.Addr {
 		t.Errorf("the batch is on %s, want the new primary %s", got, watched.Primary.Addr)
 	}
 }
@@ -483,7 +483,7 @@ func TestConfirm_FrozenReplicaLeavesWritesUnconfirmed(t *testing.T) {
 	primary.Do("RPUSH", "list", "x")
 	other := w.open(t, nil).only().client.Conn()
 	defer func() { _ = other.Close() }()
-	spare := []*Batch{begin(t, target), begin(t, target)} // connections from the pool that were used before
+	spare := []Batch{begin(t, target), begin(t, target)} // connections from the pool that were used before
 	spare[0].Close()
 	spare[1].Close()
 	harness.Until(t, "the replica has all", func() bool { return other.Wait(t.Context(), 1, time.Second).Val() == 1 })
@@ -674,7 +674,7 @@ func TestServer_RestartWithAnOldDumpShowsInTheLife(t *testing.T) {
 	}
 }
 
-func identityOf(t testing.TB, target *Target) Identity {
+func identityOf(t testing.TB, target *redisTarget) Identity {
 	t.Helper()
 	identity, err := target.Identity(t.Context())
 	if err != nil {
@@ -737,7 +737,7 @@ func TestEviction_VolatileTTLTakesGuardsBeforeData(t *testing.T) {
 			used, _ := strconv.Atoi(s.Info("memory", "used_memory"))
 			s.Do("CONFIG", "SET", "maxmemory", used+1<<20)
 			for i := range 400 { // two megabytes
-				s.Client.Set(t.Context(), "filler:"+strconv.Itoa(i), make([]byte, 5_000), 0)
+				services.GoRedis(s).Set(t.Context(), "filler:"+strconv.Itoa(i), make([]byte, 5_000), 0)
 			}
 			if s.Do("EXISTS", key) != int64(1) {
 				t.Fatal("the data is gone: the test shows nothing")

@@ -9,9 +9,7 @@ import (
 // latencyTrips is the number of round trips that Latency measures per server.
 const latencyTrips = 5
 
-// Latency returns the median of a few round trips to the slowest primary. It shows how busy a server is, because Redis
-// executes one command at a time.
-func (t *Target) Latency(ctx context.Context) (time.Duration, error) {
+func (t *redisTarget) Latency(ctx context.Context) (time.Duration, error) {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return 0, t.fail(ctx, "latency", err)

@@ -17,7 +17,7 @@ import (
 func TestLatency_IsTheTimeOfARoundTripOrAnError(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
-	target, err := Open(Config{Name: "cache", Addr: server.Addr})
+	target, err := open(Config{Name: "cache", Addr: server.Addr})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestLatency_IsTheTimeOfARoundTripOrAnError(t *testing.T) {
 func TestIsSaturated_TellsLoadFromDistance(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
-	target, err := Open(Config{Name: "cache", Addr: harness.Distant(t, server.Addr, 50*time.Millisecond)})
+	target, err := open(Config{Name: "cache", Addr: harness.Distant(t, server.Addr, 50*time.Millisecond)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -54,9 +54,7 @@ return 1
 
 const runUnknown = int64(-1)
 
-// Markers reads the markers with the given keys. For each primary that has none of them, it adds one that is named for
-// the cluster.
-func (t *Target) Markers(ctx context.Context, cluster string, keys []string) ([]Marker, error) {
+func (t *redisTarget) Markers(ctx context.Context, cluster string, keys []string) ([]Marker, error) {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return nil, t.fail(ctx, "read markers", err)
@@ -115,9 +113,7 @@ func (l *layout) withMarkerOnEach(cluster string, keys []string) []string {
 	return keys
 }
 
-// SwapMarker sets the value of a marker. An empty value removes the marker and the key of the epoch. It returns false if the
-// marker has changed since it was read, or if the server is no longer that of the identity.
-func (t *Target) SwapMarker(ctx context.Context, id Identity, m Marker, value string) (bool, error) {
+func (t *redisTarget) SwapMarker(ctx context.Context, id Identity, m Marker, value string) (bool, error) {
 	call := markerCall{script: swapMarker, marker: m, args: []any{value}}
 	if key := t.epochKey(); key != "" && value == "" {
 		call.keys = []string{key}
@@ -152,7 +148,7 @@ func (c markerCall) send(ctx context.Context, server redis.Scripter, runID strin
 }
 
 // runAtMarker sends a call to the server of its marker. The answer is nil if that server is no longer a part of the identity.
-func (t *Target) runAtMarker(ctx context.Context, id Identity, call markerCall) (any, error) {
+func (t *redisTarget) runAtMarker(ctx context.Context, id Identity, call markerCall) (any, error) {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return nil, err
@@ -180,8 +176,7 @@ func (n *node) sendInRun(ctx context.Context, runID string, call markerCall) (an
 	return call.send(ctx, conn, "")
 }
 
-// MarkerGrant returns the Redis command that lets the target's account use markers.
-func (t *Target) MarkerGrant() []string {
+func (t *redisTarget) MarkerGrant() []string {
 	account := t.config.Username
 	if account == "" {
 		account = "default"

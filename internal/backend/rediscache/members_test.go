@@ -15,7 +15,7 @@ func TestMembers_ReplaceTheWholeSetOnEachServerOfACluster(t *testing.T) {
 	cluster := services.OwnCluster(t)
 	config := Config{Name: "cache", Kind: Cluster, Addrs: cluster.Addrs}
 	patient(&config)
-	target, err := Open(config)
+	target, err := open(config)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,8 +39,7 @@ func (r *refusal) note(ctx context.Context, err error) {
 	}
 }
 
-// Denied reports which of the commands that Quiesce can do without the account was last refused: SCRIPT EXISTS, and CLIENT NO-TOUCH.
-func (t *Target) Denied() (scriptExists, noTouch bool) {
+func (t *redisTarget) Denied() (scriptExists, noTouch bool) {
 	return t.sdk.unseen.denied.Load(), t.noTouch.denied.Load()
 }
 
@@ -53,7 +52,7 @@ func hasNoTouch(version string) bool {
 
 // execUntouched executes a pipeline of reads that queue adds, so that they do not make their keys look recently used. That needs
 // Redis 7.2. The connection's later commands do touch their keys, because markers and guards must not be evicted first.
-func (t *Target) execUntouched(ctx context.Context, pipe redis.Pipeliner, queue func()) {
+func (t *redisTarget) execUntouched(ctx context.Context, pipe redis.Pipeliner, queue func()) {
 	if t.noTouch.recent() {
 		queue()
 		_, _ = pipe.Exec(ctx) // each error is also on a reply

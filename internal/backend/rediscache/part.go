@@ -13,7 +13,7 @@ var errClosed = fmt.Errorf("%w: it was closed", ErrBatchOver)
 
 // part is one server's part of a Batch: its connection and its clock.
 type part struct {
-	target *Target
+	target *redisTarget
 	layout *layout
 	node   *node
 	conn   *redis.Conn
@@ -31,7 +31,7 @@ type part struct {
 	over        error         // why no more may be sent
 }
 
-func (t *Target) newPart(l *layout, at int) *part {
+func (t *redisTarget) newPart(l *layout, at int) *part {
 	return &part{target: t, layout: l, node: l.nodes[at], conn: l.nodes[at].client.Conn()}
 }
 
@@ -142,7 +142,7 @@ func (p *part) send(ctx context.Context, s script, calls []*call, load bool) err
 		call.reply = redis.NewCmd(ctx, call.command(s)...)
 		_ = pipe.Process(ctx, call.reply) // only queues the command
 	}
-	confirmation := p.target.config.Confirm.queue(ctx, pipe)
+	confirmation := queueConfirmation(ctx, p.target.config.Confirm, pipe)
 	_, _ = pipe.Exec(ctx) // each error is also on a reply
 	var worst error
 	for _, call := range calls {
@@ -150,7 +150,7 @@ func (p *part) send(ctx context.Context, s script, calls []*call, load bool) err
 			worst = err
 		}
 	}
-	if err := p.target.config.Confirm.check(ctx, confirmation, calls); err != nil && (worst == nil || errors.Is(worst, errNoScript)) {
+	if err := checkConfirmation(ctx, p.target.config.Confirm, confirmation, calls); err != nil && (worst == nil || errors.Is(worst, errNoScript)) {
 		worst = err
 	}
 	if loaded != nil && loaded.Err() != nil && errors.Is(worst, errNoScript) {

@@ -22,18 +22,15 @@ const (
 // peekedAtOnce limits the keys of one pipeline, and so the replies that Redis has to buffer.
 const peekedAtOnce = 64
 
-// Peek is [Target.Read] for keys that may be anything, such as a queue of a million jobs. It returns each key's own type, such
-// as list, the first PeekBytesMax of a string, and the fields of a small hash. It leaves out what the account may not read.
-func (t *Target) Peek(ctx context.Context, keys []string) ([]mapping.Actual, error) {
+func (t *redisTarget) Peek(ctx context.Context, keys []string) ([]mapping.Actual, error) {
 	return t.peekBy(ctx, keys, (*peek).askType, (*peek).askValue, (*peek).askFields)
 }
 
-// PeekTypes returns only the type and the expiry of each key.
-func (t *Target) PeekTypes(ctx context.Context, keys []string) ([]mapping.Actual, error) {
+func (t *redisTarget) PeekTypes(ctx context.Context, keys []string) ([]mapping.Actual, error) {
 	return t.peekBy(ctx, keys, (*peek).askType)
 }
 
-func (t *Target) peekBy(ctx context.Context, keys []string, steps ...peekStep) ([]mapping.Actual, error) {
+func (t *redisTarget) peekBy(ctx context.Context, keys []string, steps ...peekStep) ([]mapping.Actual, error) {
 	actuals := make([]mapping.Actual, len(keys))
 	err := t.spread(ctx, len(keys), func(i int) string { return keys[i] }, func(n *node, at []int) error {
 		for some := range slices.Chunk(at, peekedAtOnce) {
@@ -63,7 +60,7 @@ type peek struct {
 type peekStep func(*peek, context.Context, redis.Pipeliner) (take func() error)
 
 // peekAll takes each step for all keys in one round trip.
-func (t *Target) peekAll(ctx context.Context, pipe redis.Pipeliner, peeks []*peek, steps []peekStep) error {
+func (t *redisTarget) peekAll(ctx context.Context, pipe redis.Pipeliner, peeks []*peek, steps []peekStep) error {
 	for _, step := range steps {
 		takes := map[*peek]func() error{}
 		t.execUntouched(ctx, pipe, func() {
@@ -139,8 +136,7 @@ type Database struct {
 	Keys   uint64
 }
 
-// Databases returns the target's own database, and then the others that have keys.
-func (t *Target) Databases(ctx context.Context) ([]Database, error) {
+func (t *redisTarget) Databases(ctx context.Context) ([]Database, error) {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return nil, t.fail(ctx, "list databases", err)
@@ -183,8 +179,7 @@ func addDatabase(all []Database, line string) []Database {
 	return all
 }
 
-// InDatabase calls use with the target, or with a short-lived one for another database of the same server.
-func (t *Target) InDatabase(number int, use func(*Target) error) error {
+func (t *redisTarget) InDatabase(number int, use func(Target) error) error {
 	if number == t.config.DB {
 		return use(t)
 	}

@@ -27,9 +27,7 @@ type writeTrial struct {
 	command    []any
 }
 
-// MayWrite returns ErrDenied if the account may not write a key of a mapping and its guard. It changes nothing. Concurrent callers share
-// a round trip.
-func (t *Target) MayWrite(ctx context.Context, m *mapping.Mapping, key string) error {
+func (t *redisTarget) MayWrite(ctx context.Context, m *mapping.Mapping, key string) error {
 	trial := writeTrial{key: key, guard: m.Guard(key)}
 	if m.NeedsRow() {
 		trial.command = writesOf[m.Spec().Encoding.Type()]
@@ -43,7 +41,7 @@ func (t *Target) MayWrite(ctx context.Context, m *mapping.Mapping, key string) e
 }
 
 // tryWrites returns an error for each trial, which is nil if the account may write.
-func (t *Target) tryWrites(ctx context.Context, trials []writeTrial) ([]error, error) {
+func (t *redisTarget) tryWrites(ctx context.Context, trials []writeTrial) ([]error, error) {
 	refusals := make([]error, len(trials))
 	err := t.spread(ctx, len(trials), func(i int) string { return trials[i].key }, func(n *node, at []int) error {
 		pipe := n.client.Pipeline()

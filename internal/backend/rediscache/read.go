@@ -23,11 +23,7 @@ type KeyRequest struct {
 	LikelyAbsent bool
 }
 
-// Read returns the values of at most 1,000 keys, in the order of requests. If a key has another type than expected, the
-// result has its type but no value. The keys are not read at one instant; only a key's value and TTL are read close
-// together. So callers must confirm differences. Hashes have all their fields, in any order. If one server fails, Read
-// returns no values at all.
-func (t *Target) Read(ctx context.Context, requests []KeyRequest) ([]mapping.Actual, error) {
+func (t *redisTarget) Read(ctx context.Context, requests []KeyRequest) ([]mapping.Actual, error) {
 	if err := validateRequests(requests); err != nil {
 		return nil, fmt.Errorf("redis target %q: read: %w", t.config.Name, err)
 	}
@@ -49,7 +45,7 @@ func (t *Target) Read(ctx context.Context, requests []KeyRequest) ([]mapping.Act
 }
 
 // spread calls do for each node with the requests for its keys, in parallel.
-func (t *Target) spread(ctx context.Context, n int, key func(i int) string, do func(n *node, at []int) error) error {
+func (t *redisTarget) spread(ctx context.Context, n int, key func(i int) string, do func(n *node, at []int) error) error {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return err
@@ -81,7 +77,7 @@ func (t *Target) spread(ctx context.Context, n int, key func(i int) string, do f
 
 // readFrom reads the values for some of the requests from one server. Behind sentinels it also checks the server's
 // role, because a replica could return old values. In a cluster, replicas refuse such reads.
-func (t *Target) readFrom(ctx context.Context, n *node, requests []KeyRequest, at []int, actuals []mapping.Actual) error {
+func (t *redisTarget) readFrom(ctx context.Context, n *node, requests []KeyRequest, at []int, actuals []mapping.Actual) error {
 	reads := make([]keyRead, len(at))
 	pipe := n.client.Pipeline()
 	var together *mget
@@ -116,7 +112,7 @@ func (t *Target) readFrom(ctx context.Context, n *node, requests []KeyRequest, a
 	return classifyOdd(ctx, n, requests, odd, actuals)
 }
 
-func (t *Target) pipeRole(ctx context.Context, pipe redis.Pipeliner) *redis.StringCmd {
+func (t *redisTarget) pipeRole(ctx context.Context, pipe redis.Pipeliner) *redis.StringCmd {
 	if t.config.Kind != Sentinel {
 		return nil
 	}
@@ -139,7 +135,7 @@ func checkRole(role *redis.StringCmd) error {
 // afterwards.
 type mget struct{ reply *redis.StringSliceCmd }
 
-func (t *Target) pipeTogether(ctx context.Context, pipe redis.Pipeliner, requests []KeyRequest, at []int) *mget {
+func (t *redisTarget) pipeTogether(ctx context.Context, pipe redis.Pipeliner, requests []KeyRequest, at []int) *mget {
 	if t.config.Kind == Cluster {
 		return nil // there, a command may only have keys of one slot
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // guardedAfterRemoval removes a key, and reports whether that has left a guard.
-func guardedAfterRemoval(t *testing.T, s *server, target *Target, key string, readers Readers) bool {
+func guardedAfterRemoval(t *testing.T, s *server, target *redisTarget, key string, readers Readers) bool {
 	t.Helper()
 	removal := del(key, 5)
 	removal.Readers = readers

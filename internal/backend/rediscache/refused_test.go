@@ -50,7 +50,7 @@ func (renamedInfo) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 }
 
 // withoutInfoInScripts is crowded for a server that answers INFO only outside of scripts.
-func withoutInfoInScripts(t *testing.T) (target *Target, requireSessions func()) {
+func withoutInfoInScripts(t *testing.T) (target *redisTarget, requireSessions func()) {
 	s, requireSessions := crowded(t, "allkeys-lru", "--rename-command", "INFO", "HIDDEN")
 	target = leader(t, s, nil)
 	l, err := target.fleet.layout(t.Context())
@@ -65,7 +65,7 @@ func withoutInfoInScripts(t *testing.T) (target *Target, requireSessions func())
 func TestRoom_IsKeptIfInfoIsRefusedInScripts(t *testing.T) {
 	t.Parallel()
 	target, requireSessions := withoutInfoInScripts(t)
-	var batches []*Batch
+	var batches []Batch
 	for range 3 {
 		batch := beginInEpoch(t, target, 7)
 		defer batch.Close()

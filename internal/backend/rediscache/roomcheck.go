@@ -20,9 +20,7 @@ var measureWarnings = map[string]string{
 		"instead of updating it; allow memory|usage if you can",
 }
 
-// CheckRoom returns a warning for each command that measures the memory, and that a primary refuses in scripts. It returns none if
-// no memory has to be kept free. The check changes nothing.
-func (t *Target) CheckRoom(ctx context.Context, id Identity) (warnings []string, err error) {
+func (t *redisTarget) CheckRoom(ctx context.Context, id Identity) (warnings []string, err error) {
 	const what = "check the commands that measure memory"
 	if _, limited := id.Room(); !limited || t.MayEvict() {
 		return nil, nil

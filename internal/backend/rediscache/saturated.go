@@ -21,9 +21,7 @@ const (
 	spreadPauseMax = 100 * time.Millisecond
 )
 
-// IsSaturated reports whether a primary works nearly all the time, so that commands wait for each other. Unlike [Target.Latency], that
-// does not depend on its distance. A server that does not respond, or hides its statistics, is not saturated.
-func (t *Target) IsSaturated(ctx context.Context) bool {
+func (t *redisTarget) IsSaturated(ctx context.Context) bool {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return false

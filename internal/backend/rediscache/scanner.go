@@ -8,11 +8,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/util/pause"
 )
 
-// Sweeper is a target whose keys can be listed. [Target] implements it.
-type Sweeper interface {
-	BeginSweep(ctx context.Context) (*Sweep, error)
-}
-
 // Scanner lists the keys of a target that match a pattern. It can be stopped after any batch, and resumed later, also from the
 // Cursor and Life of another Scanner. It belongs to one goroutine, and must be closed.
 type Scanner struct {
@@ -25,7 +20,7 @@ type Scanner struct {
 	Life   string // of the target, for which Cursor is valid; empty if that is not known
 	Size   uint64 // the number of keys that the target had when it was last asked
 
-	sweep *Sweep
+	sweep Sweep
 }
 
 // Run passes batches of keys to take, until that returns false or the last key was passed. If the target has another Life by
@@ -74,7 +69,7 @@ func (s *Scanner) open(ctx context.Context) error {
 	if s.Life != "" && s.Life != life {
 		s.Cursor = 0
 	}
-	sweep.stride.mayGrow = s.Strides
+	sweep.pace().mayGrow = s.Strides
 	s.sweep = sweep
 	s.Life = life
 	s.Size = sweep.Size()

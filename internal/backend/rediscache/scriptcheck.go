@@ -31,9 +31,7 @@ var tryCommands = newScript(tryCommandsSource)
 //go:embed trycommands.lua
 var tryCommandsSource string
 
-// CheckScripts returns an error that wraps [ErrScripts] if a primary refuses scripts, or a command that those of every cache use.
-// A server may allow a command, and still refuse it in a script. The check changes nothing.
-func (t *Target) CheckScripts(ctx context.Context) error {
+func (t *redisTarget) CheckScripts(ctx context.Context) error {
 	const what = "check scripts"
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
@@ -51,9 +49,7 @@ func (t *Target) CheckScripts(ctx context.Context) error {
 	return nil
 }
 
-// WithScriptsChecked adds [Target.CheckScripts] to an earlier check of the target, whose error it takes. If the server has refused
-// a command of that check, and refuses one in scripts too, it returns the error about scripts, which says what to do.
-func (t *Target) WithScriptsChecked(ctx context.Context, earlier error) error {
+func (t *redisTarget) WithScriptsChecked(ctx context.Context, earlier error) error {
 	if earlier != nil && !LacksRight(earlier) && !errors.Is(earlier, ErrUnexpected) {
 		return earlier
 	}
@@ -64,7 +60,7 @@ func (t *Target) WithScriptsChecked(ctx context.Context, earlier error) error {
 	return cmp.Or(earlier, err)
 }
 
-func (t *Target) checkScriptsOf(ctx context.Context, n *node, key string) error {
+func (t *redisTarget) checkScriptsOf(ctx context.Context, n *node, key string) error {
 	commands, replies, err := t.refusedIn(ctx, n, tryCommands, key)
 	setting := cmp.Or(t.config.Setting, "targets."+t.config.Name)
 	if t.isRefusal(err) {
@@ -77,7 +73,7 @@ func (t *Target) checkScriptsOf(ctx context.Context, n *node, key string) error 
 }
 
 // refusedIn runs a script that tries commands. It returns the commands that the server has refused, and its replies to them.
-func (t *Target) refusedIn(ctx context.Context, n *node, trial script, key string) (commands, replies []string, err error) {
+func (t *redisTarget) refusedIn(ctx context.Context, n *node, trial script, key string) (commands, replies []string, err error) {
 	failed, err := n.try(ctx, trial, key) // some services refuse a script without a key
 	if t.isRefusal(err) {
 		failed, err = n.try(ctx, trial) // an account can do without Quiesce's own keys
@@ -102,7 +98,7 @@ func (n *node) try(ctx context.Context, trial script, keys ...string) (failed []
 }
 
 // isRefusal reports whether the server has accepted the connection, and refused a command.
-func (t *Target) isRefusal(err error) bool {
+func (t *redisTarget) isRefusal(err error) bool {
 	return isReply(err) && address.FailureOf(t.config.explain(err)) == nil && refusesCommand(err.Error())
 }
 

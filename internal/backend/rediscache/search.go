@@ -26,7 +26,8 @@ func (s *Scanner) RunSearches(ctx context.Context, searches []*Search, within ti
 	if err := s.open(ctx); err != nil {
 		return err
 	}
-	s.sweep.stride.mayGrow, s.sweep.stride.skims = true, true
+	pace := s.sweep.pace()
+	pace.mayGrow, pace.skims = true, true
 
 	for _, search := range searches {
 		search.texts = textsOf(search.Pattern)

@@ -16,7 +16,7 @@ func TestRunSearches_FindTogetherWhatTheServerFindsForEachAlone(t *testing.T) {
 	for _, head := range heads {
 		server.Do("MSET", head, 1, head+":1", 1, head+":1:json", 1, head+"s:2", 1)
 	}
-	target, err := Open(Config{Name: "cache", Addr: server.Addr})
+	target, err := open(Config{Name: "cache", Addr: server.Addr})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestRunSearches_FindTogetherWhatTheServerFindsForEachAlone(t *testing.T) {
 		scanner.Close()
 
 		for i, pattern := range set {
-			want := server.Client.Keys(t.Context(), pattern).Val()
+			want := server.Keys(pattern)
 			slices.Sort(want)
 			if slices.Sort(got[i]); len(want) == 0 || !slices.Equal(got[i], want) {
 				t.Errorf("among %q, %s has found %q with the scan of %s, want %q", set, pattern, got[i], scanner.Pattern, want)
@@ -64,7 +64,7 @@ func TestRunSearches_GoOnForTheOthersWhenOneIsOver(t *testing.T) {
 	const keys = 3_000
 	server := services.OwnRedis(t)
 	server.Do("EVAL", fmt.Sprintf("for i = 1, %d do redis.call('MSET', 'user:' .. i, 1, 'order:' .. i, 1) end return 1", keys), 0)
-	target, err := Open(Config{Name: "cache", Addr: server.Addr})
+	target, err := open(Config{Name: "cache", Addr: server.Addr})
 	if err != nil {
 		t.Fatal(err)
 	}

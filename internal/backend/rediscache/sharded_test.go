@@ -15,7 +15,7 @@ func TestTarget_ClusterThatIsConfiguredAsOneServerIsNamed(t *testing.T) {
 	t.Parallel()
 	s := services.OwnRedis(t, "--cluster-enabled", "yes", "--cluster-port", portOf(harness.FreeAddr(t)))
 	s.Do("CLUSTER", "ADDSLOTSRANGE", 0, slotCount-1)
-	harness.Until(t, "the cluster serves", func() bool { return s.Client.Exists(t.Context(), "a").Err() == nil })
+	harness.Until(t, "the cluster serves", func() bool { return s.Serves("a") })
 	w := &world{config: Config{Name: "cache", Addr: s.Addr}}
 	target := w.open(t, nil)
 	says := func(err error, want string) {

@@ -26,7 +26,7 @@ func TestSingle_AgreesWithTheGeneralScript(t *testing.T) {
 		for i := range results {
 			random := rand.New(rand.NewPCG(seed, 0))
 			c, short := randomCall(random)
-			pipe := server.Client.Pipeline()
+			pipe := services.GoRedis(server).Pipeline()
 			for _, command := range randomState(random) {
 				pipe.Do(t.Context(), command...)
 			}
@@ -69,7 +69,7 @@ func randomCall(random *rand.Rand) (general *call, short []any) {
 		write.Write.Only = anyOf(random, "", "string", "hash")
 	}
 
-	target := &Target{config: Config{Deadline: time.Minute, GuardTTL: 2e6 * time.Millisecond}}
+	target := &redisTarget{config: Config{Deadline: time.Minute, GuardTTL: 2e6 * time.Millisecond}}
 	skew := anyOf(random, 0, 0, 0, 0, 0, 0, -time.Hour, time.Hour)
 	p := &part{target: target, began: time.Now(), beginMillis: time.Now().Add(skew).UnixMilli()}
 	general = p.applyCalls([]Guarded{write}, share{n: 1}, guards)[0]

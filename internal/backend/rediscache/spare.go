@@ -14,13 +14,7 @@ import (
 // guardFields has all fields that a guard can have; see ApplySource and package redisquiesce.
 var guardFields = []string{"t", "b", "l", "x", "c", "f"}
 
-// SpareGuards returns the keys that are not guards, in order. A removal of keys by pattern must not remove guards,
-// because a delayed write could then restore an old value.
-//
-// A guard can be recognized by its name if it has a prefix that every cluster uses. But a mapping may have another
-// prefix, and guards may outlive their mapping. So every key with a brace in its name, as all guards have, is checked,
-// and not returned if its value is that of a guard.
-func (s *Sweep) SpareGuards(ctx context.Context, keys []string) ([]string, error) {
+func (s *redisSweep) SpareGuards(ctx context.Context, keys []string) ([]string, error) {
 	suspects := map[string]*guardLook{}
 	pipes := make([]redis.Pipeliner, len(s.conns))
 	for _, key := range keys {

@@ -157,7 +157,7 @@ func TestTarget_DocumentedAccountSufficesInAClusterToo(t *testing.T) {
 	s.Do(rules...)
 	w := &world{config: Config{Name: "cache", Kind: Cluster, Addrs: []string{s.Addr}, Username: "cache", Password: "secret"}}
 	key := keyOf(t, "k")
-	harness.Until(t, "the cluster serves", func() bool { return s.Client.Exists(t.Context(), key).Err() == nil })
+	harness.Until(t, "the cluster serves", func() bool { return s.Serves(key) })
 	target := w.open(t, nil)
 	expectOutcome(t, apply(t, begin(t, target), set(key, 1, "v"), replacing(hash(keyOf(t, "h"), 1, text("a", "1")))), OutcomeApplied, OutcomeApplied)
 	if _, err := target.Guards(t.Context(), []string{guardOf(key)}); err != nil {

@@ -25,13 +25,10 @@ const scanCallsMax = 20
 // the server.
 const cursorBits = 48
 
-// Sweep scans the keys of a target, one server after another, with one connection to each. It belongs to one goroutine,
-// cannot be used after an error, and must be closed.
-//
-// A cursor is valid for one Life of the target: see [Sweep.Identity]. In another Life, keys are in another order.
-type Sweep struct {
+// redisSweep implements [Sweep] with go-redis.
+type redisSweep struct {
 	stride   stride
-	target   *Target
+	target   *redisTarget
 	layout   *layout
 	conns    []*redis.Conn // by the layout's nodes
 	sizes    []uint64      // number of keys at the beginning
@@ -47,13 +44,12 @@ type Scanned struct {
 	Life   string   // of the target; the cursor is valid for this Life
 }
 
-// BeginSweep opens one connection to every server. The caller must close the Sweep.
-func (t *Target) BeginSweep(ctx context.Context) (*Sweep, error) {
+func (t *redisTarget) BeginSweep(ctx context.Context) (Sweep, error) {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return nil, t.fail(ctx, "begin sweep", err)
 	}
-	s := &Sweep{target: t, layout: l, conns: make([]*redis.Conn, len(l.nodes)), sizes: make([]uint64, len(l.nodes))}
+	s := &redisSweep{target: t, layout: l, conns: make([]*redis.Conn, len(l.nodes)), sizes: make([]uint64, len(l.nodes))}
 	for at, n := range l.nodes {
 		s.conns[at] = n.client.Conn()
 	}
@@ -69,7 +65,7 @@ func (t *Target) BeginSweep(ctx context.Context) (*Sweep, error) {
 	return s, nil
 }
 
-func (s *Sweep) introduce(ctx context.Context, at int) (server Server, size uint64, err error) {
+func (s *redisSweep) introduce(ctx context.Context, at int) (server Server, size uint64, err error) {
 	if s.target.config.OnlyReads {
 		size, err = s.conns[at].DBSize(ctx).Uint64()
 		return Server{}, size, err
@@ -90,7 +86,7 @@ func (s *Sweep) introduce(ctx context.Context, at int) (server Server, size uint
 	return server, uint64(max(count.Val(), 0)), err
 }
 
-func (s *Sweep) fail(ctx context.Context, what string, err error) error {
+func (s *redisSweep) fail(ctx context.Context, what string, err error) error {
 	if redis.HasErrorPrefix(err, "unknown command") { // some providers disable SCAN or DBSIZE by renaming them
 		err = fmt.Errorf("%w: %w", ErrDenied, err)
 	}
@@ -98,32 +94,24 @@ func (s *Sweep) fail(ctx context.Context, what string, err error) error {
 	return s.target.fail(ctx, what, err)
 }
 
-// Identity returns the identity of the target. It is valid for the whole Sweep, because its connections end when a
-// server restarts.
-func (s *Sweep) Identity() Identity { return s.identity }
+func (s *redisSweep) Identity() Identity { return s.identity }
 
-// Size returns the number of keys that the target had when the Sweep began.
-func (s *Sweep) Size() (keys uint64) {
+func (s *redisSweep) pace() *stride { return &s.stride }
+
+func (s *redisSweep) Size() (keys uint64) {
 	for _, size := range s.sizes {
 		keys += size
 	}
 	return keys
 }
 
-// Close returns the connections to their pools.
-func (s *Sweep) Close() {
+func (s *redisSweep) Close() {
 	for _, conn := range s.conns {
 		_ = conn.Close() // errors of calls were returned by those calls
 	}
 }
 
-// Scan returns the next keys that match a pattern of SCAN MATCH, from a cursor, 0 at the start. It returns after the first
-// keys that it finds, or after it has examined some 10,000. A key that exists from the first Scan to the last is found;
-// others may be. All keys begin with the text before the pattern's first wildcard, even if the server returns others: see
-// [LiteralPrefix].
-//
-// If a slot of a cluster moves, its keys may go to a server that was already scanned. Then Scan fails with ErrNotPrimary.
-func (s *Sweep) Scan(ctx context.Context, pattern string, cursor uint64) (Scanned, error) {
+func (s *redisSweep) Scan(ctx context.Context, pattern string, cursor uint64) (Scanned, error) {
 	at, own, err := s.split(cursor)
 	if err != nil {
 		return Scanned{}, s.fail(ctx, "scan", err)
@@ -164,7 +152,7 @@ func (s *Sweep) Scan(ctx context.Context, pattern string, cursor uint64) (Scanne
 }
 
 // split returns the server of a cursor, and the cursor for that server. With one server it is the same cursor.
-func (s *Sweep) split(cursor uint64) (at int, own uint64, err error) {
+func (s *redisSweep) split(cursor uint64) (at int, own uint64, err error) {
 	if len(s.conns) == 1 {
 		return 0, cursor, nil
 	}
@@ -175,7 +163,7 @@ func (s *Sweep) split(cursor uint64) (at int, own uint64, err error) {
 	return at, own, nil
 }
 
-func (s *Sweep) join(at int, own uint64) (uint64, error) {
+func (s *redisSweep) join(at int, own uint64) (uint64, error) {
 	switch {
 	case at == len(s.conns):
 		return 0, nil
@@ -188,7 +176,7 @@ func (s *Sweep) join(at int, own uint64) (uint64, error) {
 }
 
 // unmoved returns an error if slots have moved since the Sweep began.
-func (s *Sweep) unmoved(ctx context.Context) error {
+func (s *redisSweep) unmoved(ctx context.Context) error {
 	if s.layout.owner == nil {
 		return nil
 	}
@@ -202,7 +190,7 @@ func (s *Sweep) unmoved(ctx context.Context) error {
 	return nil
 }
 
-func (s *Sweep) scan(ctx context.Context, at int, pattern string, cursor uint64) ([]string, uint64, error) {
+func (s *redisSweep) scan(ctx context.Context, at int, pattern string, cursor uint64) ([]string, uint64, error) {
 	// The client's own Scan would treat the cursor as a signed number.
 	reply, err := s.conns[at].Do(ctx, "scan", strconv.FormatUint(cursor, 10), "match", pattern, "count", s.stride.keys()).Slice()
 	if err != nil {
@@ -230,7 +218,7 @@ func (s *Sweep) scan(ctx context.Context, at int, pattern string, cursor uint64)
 
 // estimate returns the approximate number of keys that a call has checked. The server counts the buckets of its hash
 // table, of which up to half are empty.
-func (s *Sweep) estimate(at int, cursor uint64) uint64 {
+func (s *redisSweep) estimate(at int, cursor uint64) uint64 {
 	if cursor == 0 {
 		s.looked = 0
 	}
@@ -239,8 +227,7 @@ func (s *Sweep) estimate(at int, cursor uint64) uint64 {
 	return keys
 }
 
-// OfType returns those of the keys that have a type, such as string.
-func (s *Sweep) OfType(ctx context.Context, keys []string, kind string) ([]string, error) {
+func (s *redisSweep) OfType(ctx context.Context, keys []string, kind string) ([]string, error) {
 	types := make(map[string]*redis.StatusCmd, len(keys))
 	err := s.forEach(ctx, "ask for types", keys, func(pipe redis.Pipeliner, key string) { types[key] = pipe.Type(ctx, key) })
 	if err != nil {
@@ -249,18 +236,16 @@ func (s *Sweep) OfType(ctx context.Context, keys []string, kind string) ([]strin
 	return slices.DeleteFunc(keys, func(key string) bool { return types[key].Val() != kind }), nil
 }
 
-// RemoveFields removes the same fields from each hash.
-func (s *Sweep) RemoveFields(ctx context.Context, hashes, fields []string) error {
+func (s *redisSweep) RemoveFields(ctx context.Context, hashes, fields []string) error {
 	return s.forEach(ctx, "remove fields", hashes, func(pipe redis.Pipeliner, key string) { pipe.HDel(ctx, key, fields...) })
 }
 
-// Read is [Target.Read].
-func (s *Sweep) Read(ctx context.Context, requests []KeyRequest) ([]mapping.Actual, error) {
+func (s *redisSweep) Read(ctx context.Context, requests []KeyRequest) ([]mapping.Actual, error) {
 	return s.target.Read(ctx, requests)
 }
 
 // forEach sends a command for each key, in one pipeline for each server.
-func (s *Sweep) forEach(ctx context.Context, what string, keys []string, queue func(pipe redis.Pipeliner, key string)) error {
+func (s *redisSweep) forEach(ctx context.Context, what string, keys []string, queue func(pipe redis.Pipeliner, key string)) error {
 	requests := make([]redis.Pipeliner, len(s.conns))
 	for _, key := range keys {
 		at, err := s.layout.nodeOf(slotOf(key))
@@ -283,9 +268,7 @@ func (s *Sweep) forEach(ctx context.Context, what string, keys []string, queue f
 	return nil
 }
 
-// Unlink removes keys, with one pipeline per server and up to SweepKeysMax keys per call, which in a cluster are of one
-// slot. It returns how many existed. After an error some may have been removed.
-func (s *Sweep) Unlink(ctx context.Context, keys []string) (removed uint64, err error) {
+func (s *redisSweep) Unlink(ctx context.Context, keys []string) (removed uint64, err error) {
 	if len(keys) == 0 {
 		return 0, nil
 	}
@@ -324,7 +307,7 @@ type bundle struct {
 	keys []string
 }
 
-func (s *Sweep) bundles(keys []string) []bundle {
+func (s *redisSweep) bundles(keys []string) []bundle {
 	var out []bundle
 	add := func(slot uint16, keys []string) {
 		for some := range slices.Chunk(keys, SweepKeysMax) {

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-func beginSweep(t testing.TB, target *Target) *Sweep {
+func beginSweep(t testing.TB, target *redisTarget) Sweep {
 	t.Helper()
 	sweep, err := target.BeginSweep(t.Context())
 	if err != nil {
@@ -26,7 +26,7 @@ func beginSweep(t testing.TB, target *Target) *Sweep {
 }
 
 // sweepAll removes all keys that match.
-func sweepAll(t testing.TB, sweep *Sweep, pattern string) (removed uint64) {
+func sweepAll(t testing.TB, sweep Sweep, pattern string) (removed uint64) {
 	t.Helper()
 	for cursor := uint64(0); ; {
 		part, err := sweep.Scan(t.Context(), pattern, cursor)
@@ -158,7 +158,7 @@ func TestSweep_FaultsHaveTheirClass(t *testing.T) {
 // A server, or a proxy before it, may ignore MATCH.
 func TestSweep_KeysThatTheServerShouldNotHaveGivenAreNotTaken(t *testing.T) {
 	t.Parallel()
-	target, err := Open(Config{Name: "cache", Addr: answering(t, "*2\r\n$1\r\n0\r\n*3\r\n$6\r\nshop:1\r\n$5\r\nother\r\n$4\r\nshop\r\n")})
+	target, err := open(Config{Name: "cache", Addr: answering(t, "*2\r\n$1\r\n0\r\n*3\r\n$6\r\nshop:1\r\n$5\r\nother\r\n$4\r\nshop\r\n")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,11 +224,11 @@ func BenchmarkRemove(b *testing.B) {
 		keys[i] = fmt.Sprintf("bench:remove:%05d", i)
 	}
 	var took [2]time.Duration
-	for way, remove := range []func(*Sweep) uint64{
-		func(sweep *Sweep) uint64 { return sweepAll(b, sweep, "bench:remove:*") },
-		func(sweep *Sweep) (removed uint64) {
+	for way, remove := range []func(Sweep) uint64{
+		func(sweep Sweep) uint64 { return sweepAll(b, sweep, "bench:remove:*") },
+		func(sweep Sweep) (removed uint64) {
 			for _, key := range keys {
-				n, err := sweep.conns[0].Del(b.Context(), key).Result()
+				n, err := sweep.(*redisSweep).conns[0].Del(b.Context(), key).Result()
 				if err != nil {
 					b.Fatal(err)
 				}

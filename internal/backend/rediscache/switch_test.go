@@ -13,12 +13,12 @@ func TestSwitch_ConnectionsLeaveTheFormerPrimary(t *testing.T) {
 	t.Parallel()
 	former, next := services.OwnRedis(t), services.OwnRedis(t)
 	address := services.NewAddress(t, former.Addr)
-	target, err := Open(Config{Name: "cache", Addr: address.Addr})
+	target, err := open(Config{Name: "cache", Addr: address.Addr})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer target.Close()
-	for _, batch := range []*Batch{begin(t, target), begin(t, target), begin(t, target)} {
+	for _, batch := range []Batch{begin(t, target), begin(t, target), begin(t, target)} {
 		batch.Close()
 	}
 	former.Do("REPLICAOF", "127.0.0.1", portOf(next.Addr))
@@ -48,7 +48,7 @@ func TestSwitch_IdentityAloneFindsAClustersNewPrimary(t *testing.T) {
 func TestApply_CommandThatScriptsMayNotUseIsTheServersFault(t *testing.T) {
 	t.Parallel()
 	for _, options := range [][]string{{"--user", "default", "on", "nopass", "~*", "+@all", "-set"}, {"--rename-command", "SET", "PUT"}} {
-		target, err := Open(Config{Name: "cache", Addr: services.OwnRedis(t, options...).Addr})
+		target, err := open(Config{Name: "cache", Addr: services.OwnRedis(t, options...).Addr})
 		if err != nil {
 			t.Fatal(err)
 		}

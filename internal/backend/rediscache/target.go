@@ -13,8 +13,8 @@ import (
 	"github.com/quiescehq/quiesce/internal/util/coalesce"
 )
 
-// Target is one Redis: a server, a primary with sentinels, or a cluster. Its methods may be called from any goroutine.
-type Target struct {
+// redisTarget implements [Target] with go-redis.
+type redisTarget struct {
 	config     Config
 	fleet      *fleet
 	apply      script
@@ -33,13 +33,13 @@ type Target struct {
 
 // Open checks the configuration. It does not connect, because a node must start even if its Redis is down. It disables
 // the client library's log for the whole process, which would repeat on standard error what callers get as errors.
-func Open(config Config) (*Target, error) {
+func Open(config Config) (Target, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
 		return nil, err
 	}
 	logging.Disable()
-	return &Target{
+	return &redisTarget{
 		config:     config,
 		fleet:      newFleet(config),
 		kept:       make(chan *part, keptPartsMax),
@@ -48,16 +48,14 @@ func Open(config Config) (*Target, error) {
 	}, nil
 }
 
-// Close closes the pools. Open batches fail with ErrBatchOver.
-func (t *Target) Close() error { return t.fleet.close() }
+func (t *redisTarget) Close() error { return t.fleet.close() }
 
-// WriteAs tells the target which cluster its tokens are from. It must be called before the first write.
-func (t *Target) WriteAs(cluster func() string) { t.cluster = cluster }
+func (t *redisTarget) WriteAs(cluster func() string) { t.cluster = cluster }
 
 // writerBytes is how much of a cluster's random id each guard keeps.
 const writerBytes = 8
 
-func (t *Target) writerName() string {
+func (t *redisTarget) writerName() string {
 	if t.cluster == nil {
 		return ""
 	}
@@ -65,14 +63,11 @@ func (t *Target) writerName() string {
 	return id[max(0, len(id)-writerBytes):]
 }
 
-// Name returns the target's name, as in mappings, metrics and messages.
-func (t *Target) Name() string { return t.config.Name }
+func (t *redisTarget) Name() string { return t.config.Name }
 
-// Kind returns the kind of deployment.
-func (t *Target) Kind() Kind { return t.config.Kind }
+func (t *redisTarget) Kind() Kind { return t.config.Kind }
 
-// Identity asks every primary for its identity.
-func (t *Target) Identity(ctx context.Context) (Identity, error) {
+func (t *redisTarget) Identity(ctx context.Context) (Identity, error) {
 	l, err := t.fleet.layout(ctx)
 	if err != nil {
 		return Identity{}, t.fail(ctx, "identity", err)
@@ -97,8 +92,7 @@ func (t *Target) Identity(ctx context.Context) (Identity, error) {
 	return identity, nil
 }
 
-// Fingerprint returns a text that two targets get if they use the same database on the same running servers.
-func (t *Target) Fingerprint(ctx context.Context) (string, error) {
+func (t *redisTarget) Fingerprint(ctx context.Context) (string, error) {
 	identity, err := t.Identity(ctx)
 	var runs []string
 	for _, s := range identity.Servers {
@@ -108,8 +102,7 @@ func (t *Target) Fingerprint(ctx context.Context) (string, error) {
 	return digest(append(runs, strconv.Itoa(t.config.DB))...), err
 }
 
-// CheckKind returns ErrKind if the target is configured as a single server, and its identity is that of a cluster's node.
-func (t *Target) CheckKind(identity Identity) error {
+func (t *redisTarget) CheckKind(identity Identity) error {
 	inCluster := slices.ContainsFunc(identity.Servers, func(s Server) bool { return s.InCluster })
 	if !inCluster || t.config.Kind == Cluster {
 		return nil
@@ -117,10 +110,7 @@ func (t *Target) CheckKind(identity Identity) error {
 	return fmt.Errorf("redis target %q: check: %w", t.config.Name, t.config.explain(ErrKind))
 }
 
-// Check returns an error if the primaries cannot confirm writes as the configuration requires, in their present state:
-// ErrConfig with the reason. Begin already refuses configurations that can never work; replicas may connect later. It
-// includes [Target.CheckKind].
-func (t *Target) Check(ctx context.Context) error {
+func (t *redisTarget) Check(ctx context.Context) error {
 	identity, err := t.Identity(ctx)
 	if err == nil {
 		err = t.CheckKind(identity)
@@ -140,7 +130,7 @@ func (t *Target) Check(ctx context.Context) error {
 	return nil
 }
 
-func (t *Target) fail(ctx context.Context, what string, err error) error {
+func (t *redisTarget) fail(ctx context.Context, what string, err error) error {
 	return fmt.Errorf("redis target %q: %s: %w", t.config.Name, what, classify(ctx, t.config.explain(err)))
 }
 

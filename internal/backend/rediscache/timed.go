@@ -11,13 +11,9 @@ import "time"
 // timedEpochID is the id of every timed epoch. It is not sent to Redis.
 const timedEpochID = "timed"
 
-// HasTimedEpochs reports whether the batch writes to a Redis Cluster. Redis then accepts its writes although another process leads. So if it
-// writes values, the caller must prove that it still leads, after it has read the rows and before Apply.
-func (b *Batch) HasTimedEpochs() bool { return b.layout.owner != nil }
+func (b *redisBatch) HasTimedEpochs() bool { return b.layout.owner != nil }
 
-// EnterTimedEpoch makes a batch of a Redis Cluster belong to an epoch if no stray write can arrive any more. The caller promises that the
-// Begin of each stray write was before lateWritesBegunBefore. The zero time means that it cannot promise that.
-func (b *Batch) EnterTimedEpoch(lateWritesBegunBefore time.Time) {
+func (b *redisBatch) EnterTimedEpoch(lateWritesBegunBefore time.Time) {
 	since := lateWritesBegunBefore.Add(guardPerDeadline * b.target.config.Deadline)
 	hasBegun := !lateWritesBegunBefore.IsZero() && time.Now().After(since)
 	b.target.epochs.awaited.Store(!hasBegun)
@@ -27,7 +23,7 @@ func (b *Batch) EnterTimedEpoch(lateWritesBegunBefore time.Time) {
 }
 
 // epoch returns the epoch of the batch.
-func (b *Batch) epoch() epoch {
+func (b *redisBatch) epoch() epoch {
 	if b.HasTimedEpochs() {
 		return b.timed
 	}

@@ -32,12 +32,7 @@ func (m Marker) WatermarksKey() string {
 	return tagged + "}watermarks"
 }
 
-// SwapWatermarks replaces the text of a field in the watermarks beside a marker, also in a full Redis, and returns the text that the
-// field has now. It writes nothing if the field has another text than old. An empty text removes the field in any case.
-//
-// If the marker has changed since it was read, or the server is no longer that of the identity, the server may have lost writes.
-// SwapWatermarks then changes nothing, and returns old.
-func (t *Target) SwapWatermarks(ctx context.Context, id Identity, m Marker, field, old, text string) (string, error) {
+func (t *redisTarget) SwapWatermarks(ctx context.Context, id Identity, m Marker, field, old, text string) (string, error) {
 	digest := sha1.Sum([]byte(old)) // the only digest that scripts have; it is not used for security
 	call := markerCall{script: swapWatermarks, marker: m, keys: []string{m.WatermarksKey()}, args: []any{field, hex.EncodeToString(digest[:]), text}}
 	answer, err := t.runAtMarker(ctx, id, call)

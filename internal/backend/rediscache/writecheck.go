@@ -11,9 +11,7 @@ func (i Identity) MayRefuseWrites() bool {
 	return i.Role != RolePrimary || i.Loading || slices.ContainsFunc(i.Servers, func(s Server) bool { return s.writesAtRisk })
 }
 
-// CheckWrites returns the error with which a primary refuses all writes, as it does when it cannot save to its disk. It changes
-// nothing, because it deletes a field of a key that does not exist.
-func (t *Target) CheckWrites(ctx context.Context) error {
+func (t *redisTarget) CheckWrites(ctx context.Context) error {
 	const what = "check writes"
 	l, err := t.fleet.layout(ctx)
 	if err != nil {

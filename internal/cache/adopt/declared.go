@@ -99,7 +99,7 @@ func openTables(ctx context.Context, subject Subject) ([]*table, error) {
 	return x.tables, err
 }
 
-func openDeclared(ctx context.Context, target *rediscache.Target, cache *Declared) (*declaredKeys, error) {
+func openDeclared(ctx context.Context, target rediscache.Target, cache *Declared) (*declaredKeys, error) {
 	t, err := tableOf(ctx, cache.Reader, cache.Rule)
 	if err != nil {
 		return nil, err
@@ -173,7 +173,7 @@ func (p *proposer) listAll() (listed []api.UncoveredKeys) {
 }
 
 // weighDeclared returns the finding of one template, also together with an error.
-func (p *proposer) weighDeclared(ctx context.Context, target *rediscache.Target, d *declaredKeys, at int) (Finding, error) {
+func (p *proposer) weighDeclared(ctx context.Context, target rediscache.Target, d *declaredKeys, at int) (Finding, error) {
 	t := d.table
 	template := d.Rule.Spec().Templates()[at]
 	s := &sample{group: &d.templates[at], target: target}

@@ -67,7 +67,7 @@ func (t Template) Comparable(accepts func(forms.SampledColumn) bool) (columns []
 
 // Examine reads some keys of each of a mapping's templates. others are the caches of its target. whole reports whether it has seen
 // all keys of the target, so that a template without a type certainly has none.
-func Examine(ctx context.Context, reader *shard.Reader, target *rediscache.Target, rule *mapping.Mapping, others []Cache) (all []Template, whole bool, err error) {
+func Examine(ctx context.Context, reader *shard.Reader, target rediscache.Target, rule *mapping.Mapping, others []Cache) (all []Template, whole bool, err error) {
 	t, err := tableOf(ctx, reader, rule)
 	if err != nil {
 		return nil, false, err
@@ -202,7 +202,7 @@ func namesOf(columns []mapping.Column) (names []string) {
 
 // Similar returns a hint on where Redis has keys that resemble a template's, or "". It leaves out the keys of rule, and
 // shows only the beginning of a key, because the rest may be a secret.
-func Similar(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, template string) string {
+func Similar(ctx context.Context, target rediscache.Target, rule *mapping.Mapping, template string) string {
 	clue := clueOf(template)
 	databases, err := target.Databases(ctx)
 	if clue == "" || err != nil {
@@ -220,7 +220,7 @@ func Similar(ctx context.Context, target *rediscache.Target, rule *mapping.Mappi
 			return found == ""
 		}
 
-		_ = target.InDatabase(d.Number, func(in *rediscache.Target) error { // a database that cannot be scanned has no hint
+		_ = target.InDatabase(d.Number, func(in rediscache.Target) error { // a database that cannot be scanned has no hint
 			_, err := scan(ctx, in, "*"+clue+"*", similarFor/time.Duration(len(databases)), take)
 			return err
 		})

@@ -33,7 +33,7 @@ var (
 
 // proposeHashedPrefixes proposes the prefix of each group of hashed keys for the tables that they seem to be about. It returns the
 // prefix of each of the shapes that has one.
-func (p *proposer) proposeHashedPrefixes(ctx context.Context, target *rediscache.Target, shapes []*group) (map[*group]string, error) {
+func (p *proposer) proposeHashedPrefixes(ctx context.Context, target rediscache.Target, shapes []*group) (map[*group]string, error) {
 	prefixByShape := map[*group]string{}
 	var tried []string
 	for _, shape := range shapes {
@@ -59,7 +59,7 @@ func (p *proposer) proposeHashedPrefixes(ctx context.Context, target *rediscache
 }
 
 // proposeHashedPrefix reports whether all keys under a prefix seem to be a cache that no template covers, and proposes it then.
-func (p *proposer) proposeHashedPrefix(ctx context.Context, target *rediscache.Target, prefix string, under []*group) (bool, error) {
+func (p *proposer) proposeHashedPrefix(ctx context.Context, target rediscache.Target, prefix string, under []*group) (bool, error) {
 	all := &group{name: prefix + hole}
 	for i, shape := range under {
 		if isPrecious(shape.name) || secret.InTemplate(shape.name) || hasWord(shape.name, signInKey) || p.covered(shape) {

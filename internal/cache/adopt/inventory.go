@@ -48,7 +48,7 @@ func (x *Inventory) FormOf(key string) string {
 	return x.listedAs[x.known.shapeOf(key)]
 }
 
-func (p *proposer) findings(ctx context.Context, target *rediscache.Target) (all []Finding, err error) {
+func (p *proposer) findings(ctx context.Context, target rediscache.Target) (all []Finding, err error) {
 	for _, x := range p.proposals {
 		if x.Prefix || x.Keys == 0 {
 			continue
@@ -90,7 +90,7 @@ func (x proposal) isCloserThan(other proposal) bool {
 }
 
 // weighListed finds out what the keys of a preset's template hold.
-func (p *proposer) weighListed(ctx context.Context, target *rediscache.Target, x *proposal) error {
+func (p *proposer) weighListed(ctx context.Context, target rediscache.Target, x *proposal) error {
 	s := &sample{group: &group{}, target: target}
 	for _, shape := range p.keyCounts.shapes.ranked() {
 		for _, key := range shape.samples {

@@ -22,7 +22,7 @@ const (
 var versionKey = regexp.MustCompile(`(?i)(last_?changed|version|generation)$`)
 
 // finish proposes the keys that stand for a whole table and the prefixes of query caches. It returns what stays uncovered.
-func (p *proposer) finish(ctx context.Context, target *rediscache.Target, taken func(key string) bool) ([]api.UncoveredKeys, error) {
+func (p *proposer) finish(ctx context.Context, target rediscache.Target, taken func(key string) bool) ([]api.UncoveredKeys, error) {
 	shapes := p.keyCounts.shapes.ranked()
 	left, err := p.trySingleKeys(ctx, target, shapes)
 	if err != nil {
@@ -57,7 +57,7 @@ func (p *proposer) byForm(shapes []*group) (byForm groups, commonest map[string]
 }
 
 // list returns the most frequent forms of some uncovered shapes.
-func (p *proposer) list(ctx context.Context, target *rediscache.Target, shapes []*group) (listed []api.UncoveredKeys, err error) {
+func (p *proposer) list(ctx context.Context, target rediscache.Target, shapes []*group) (listed []api.UncoveredKeys, err error) {
 	byForm, commonest := p.byForm(shapes)
 	room := map[bool]int{true: uncoveredMax * min(len(p.tables), uncoveredMax), false: uncoveredMax}
 	for _, form := range byForm.ranked() {
@@ -95,7 +95,7 @@ func (p *proposer) uncovered(shape, form *group, prefix string) api.UncoveredKey
 
 // trySingleKeys looks at the keys that name a table and have no varying part. It returns those that fit a template, but
 // have no row.
-func (p *proposer) trySingleKeys(ctx context.Context, target *rediscache.Target, shapes []*group) (rowless []api.UncoveredKeys, err error) {
+func (p *proposer) trySingleKeys(ctx context.Context, target rediscache.Target, shapes []*group) (rowless []api.UncoveredKeys, err error) {
 	singles := slices.DeleteFunc(slices.Clone(shapes), func(g *group) bool { return g.keys > 1 || !g.related || g.shown(p.keyCounts.known) != g.samples[0] })
 	for _, shape := range singles[:min(len(singles), singleKeysMax)] {
 		template, explained, err := p.explain(ctx, shape.samples[0])
@@ -142,7 +142,7 @@ func (p *proposer) explain(ctx context.Context, key string) (template string, ex
 
 // tryWholeTables proposes a key for the tables whose rows are in its value. If there are none and byName is set, it proposes the
 // key for the tables that it names.
-func (p *proposer) tryWholeTables(ctx context.Context, target *rediscache.Target, shape *group, byName bool) (proposed bool, err error) {
+func (p *proposer) tryWholeTables(ctx context.Context, target rediscache.Target, shape *group, byName bool) (proposed bool, err error) {
 	key := shape.samples[0]
 	s := &sample{group: shape, target: target}
 	if err := s.read(ctx); err != nil {
@@ -190,7 +190,7 @@ func (p *proposer) tryWholeTables(ctx context.Context, target *rediscache.Target
 }
 
 // proposePrefixes proposes the prefix of each query cache for the tables that it reads. It returns the queries of other tables.
-func (p *proposer) proposePrefixes(ctx context.Context, target *rediscache.Target) (others []api.UncoveredKeys, err error) {
+func (p *proposer) proposePrefixes(ctx context.Context, target rediscache.Target) (others []api.UncoveredKeys, err error) {
 	queries := p.keyCounts.queries.ranked()
 	for _, g := range queries[:min(len(queries), singleKeysMax)] {
 		prefix, name, _ := strings.Cut(g.name, hole)

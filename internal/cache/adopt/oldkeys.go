@@ -91,7 +91,7 @@ func (w *watch) withoutOtherData(ctx context.Context, keys []string) (_ []string
 }
 
 // add notes the expiries of some keys. It reads a value only if its key outlasts all earlier ones.
-func (x *expiryScan) add(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping, keys []string) error {
+func (x *expiryScan) add(ctx context.Context, target rediscache.Target, rule *mapping.Mapping, keys []string) error {
 	outlasts := func(value mapping.Actual) bool {
 		return isRemovable(rule, value) && (value.TTLMillis == mapping.NoExpiry || value.TTLMillis > x.longestMs)
 	}

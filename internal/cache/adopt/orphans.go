@@ -34,12 +34,12 @@ type OrphanFinder struct {
 	ofOthers   map[string]*OrphanFinder // by the name of a cache, once it has shared a key
 	rule       *mapping.Mapping
 	rows       *compare.Comparer
-	target     *rediscache.Target
+	target     rediscache.Target
 	searchable []bool // by template: its rows can be found without reading a large table
 }
 
 // NewOrphanFinder returns a finder for a mapping of mode invalidate.
-func NewOrphanFinder(ctx context.Context, reader *shard.Reader, target *rediscache.Target, rule *mapping.Mapping) (*OrphanFinder, error) {
+func NewOrphanFinder(ctx context.Context, reader *shard.Reader, target rediscache.Target, rule *mapping.Mapping) (*OrphanFinder, error) {
 	t, err := tableOf(ctx, reader, rule)
 	if err != nil {
 		return nil, err

@@ -89,7 +89,7 @@ func newProposer(tables []*table, c *keyCounts, database int) *proposer {
 }
 
 // next tries a form against one table, and reports whether there was one left.
-func (p *proposer) next(ctx context.Context, target *rediscache.Target) (bool, error) {
+func (p *proposer) next(ctx context.Context, target rediscache.Target) (bool, error) {
 	for len(p.trial.tables) == 0 {
 		if len(p.trial.later) > 0 && !slices.ContainsFunc(p.trial.found, proposal.byValue) {
 			p.trial.nextTier()

@@ -71,7 +71,7 @@ type Covered struct {
 }
 
 // ExaminePrefix scans a target for some time, and describes the keys with a prefix that it has found.
-func ExaminePrefix(ctx context.Context, target *rediscache.Target, prefix string, within time.Duration) (covered Covered, err error) {
+func ExaminePrefix(ctx context.Context, target rediscache.Target, prefix string, within time.Duration) (covered Covered, err error) {
 	scanner := rediscache.Scanner{Target: target, Pattern: mapping.PrefixPattern(prefix), PerSecond: prefixKeysPerSecond}
 	defer scanner.Close()
 
@@ -111,7 +111,7 @@ func outline(key string) string {
 }
 
 // danger returns the first of some groups whose name or type suggests data that exists only in Redis, or "".
-func danger(ctx context.Context, target *rediscache.Target, prefix string, shapes []*group) (string, error) {
+func danger(ctx context.Context, target rediscache.Target, prefix string, shapes []*group) (string, error) {
 	const byName = "keys such as %s that may be sessions, locks or jobs"
 	if at := slices.IndexFunc(shapes, func(g *group) bool { return g.related }); at >= 0 {
 		return fmt.Sprintf(byName, shapes[at].name), nil

@@ -15,7 +15,7 @@ const placesMax = 3 // of a value, that are compared with the rows of one table
 // sample is a group with the values of its sampled keys.
 type sample struct {
 	*group
-	target *rediscache.Target
+	target rediscache.Target
 
 	// These are nil until read has been called.
 	values  []mapping.Actual

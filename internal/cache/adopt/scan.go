@@ -28,7 +28,7 @@ const keysPerSecond = 20_000
 
 // scan passes the keys that match a pattern to take, until that returns false, the time is over or all were seen. It reports whether
 // it has reached the end.
-func scan(ctx context.Context, target *rediscache.Target, pattern string, within time.Duration, take func(keys []string) bool) (ended bool, err error) {
+func scan(ctx context.Context, target rediscache.Target, pattern string, within time.Duration, take func(keys []string) bool) (ended bool, err error) {
 	_, ended, err = scanWith(ctx, &rediscache.Scanner{Target: target, Pattern: pattern, PerSecond: keysPerSecond}, time.Now().Add(within), take)
 	return ended, err
 }
@@ -46,7 +46,7 @@ func scanWith(ctx context.Context, scanner *rediscache.Scanner, deadline time.Ti
 	return scanner.Cursor, scanner.Cursor == 0, nil
 }
 
-func peek(ctx context.Context, target *rediscache.Target, keys []string) ([]mapping.Actual, error) {
+func peek(ctx context.Context, target rediscache.Target, keys []string) ([]mapping.Actual, error) {
 	values, err := target.Peek(ctx, keys)
 	if err != nil {
 		return nil, &TargetError{err}
@@ -55,7 +55,7 @@ func peek(ctx context.Context, target *rediscache.Target, keys []string) ([]mapp
 }
 
 // keysWhose returns the keys whose type and expiry pass a test.
-func keysWhose(ctx context.Context, target *rediscache.Target, keys []string, passes func(mapping.Actual) bool) (passed []string, err error) {
+func keysWhose(ctx context.Context, target rediscache.Target, keys []string, passes func(mapping.Actual) bool) (passed []string, err error) {
 	values, err := target.PeekTypes(ctx, keys)
 	if err != nil {
 		return nil, &TargetError{err}

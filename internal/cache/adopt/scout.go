@@ -28,7 +28,7 @@ const (
 type ScoutParts struct {
 	Log      leader.Log
 	Rows     *shard.Reader
-	Targets  map[string]*rediscache.Target
+	Targets  map[string]rediscache.Target
 	Mappings *mapping.Cache
 
 	// Holds reports whether a cache must leave its keys alone for now. It is called within Log.View.

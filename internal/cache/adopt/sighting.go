@@ -120,7 +120,7 @@ func (x *sighting) endInVain() {
 }
 
 // askForConstantKeys looks for the keys of the templates without a column, which needs no scan. It returns those templates.
-func (x *sighting) askForConstantKeys(ctx context.Context, target *rediscache.Target, rule *mapping.Mapping) (templates []int, err error) {
+func (x *sighting) askForConstantKeys(ctx context.Context, target rediscache.Target, rule *mapping.Mapping) (templates []int, err error) {
 	tuple := rule.TableTuple()
 	if tuple == nil || len(x.seen) == 0 {
 		return nil, nil

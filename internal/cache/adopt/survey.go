@@ -27,7 +27,7 @@ var systemDatabases = []string{"mysql", "sys", "information_schema", "performanc
 type Subject struct {
 	Source *mysql.Source     // in the database of the tables
 	Table  mapping.TableName // zero for all tables
-	Target *rediscache.Target
+	Target rediscache.Target
 
 	Caches []Cache  // of the target
 	Names  []string // of all caches
@@ -145,7 +145,7 @@ func (x *survey) advance(ctx context.Context, deadline time.Time) error {
 		return x.openNext(ctx)
 	}
 	number := x.databases[0].Number
-	err := x.Target.InDatabase(number, func(target *rediscache.Target) error {
+	err := x.Target.InDatabase(number, func(target rediscache.Target) error {
 		if x.proposer == nil {
 			return x.scan(ctx, target, deadline)
 		}
@@ -159,7 +159,7 @@ func (x *survey) advance(ctx context.Context, deadline time.Time) error {
 	return err
 }
 
-func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline time.Time) error {
+func (x *survey) scan(ctx context.Context, target rediscache.Target, deadline time.Time) error {
 	if x.keyCounts == nil {
 		var names []string
 		for _, t := range x.tables {
@@ -203,7 +203,7 @@ func (x *survey) scan(ctx context.Context, target *rediscache.Target, deadline t
 	return err
 }
 
-func (x *survey) propose(ctx context.Context, target *rediscache.Target, deadline time.Time) (err error) {
+func (x *survey) propose(ctx context.Context, target rediscache.Target, deadline time.Time) (err error) {
 	for more := true; more; {
 		if more, err = x.proposer.next(ctx, target); err != nil || time.Now().After(deadline) {
 			return err

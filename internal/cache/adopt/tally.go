@@ -52,7 +52,7 @@ func (t Tally) Doubt(template string, withExample bool) string {
 // tallier counts keys for the templates of one mapping.
 type tallier struct {
 	rule      *mapping.Mapping
-	target    *rediscache.Target
+	target    rediscache.Target
 	others    []Cache // whose keys say nothing about this mapping
 	outlines  []*regexp.Regexp
 	verifiers []func(context.Context, string) (bool, error)
@@ -62,7 +62,7 @@ type tallier struct {
 // ambiguousKeysMax limits those lookups, because a template may have no key at all.
 const ambiguousKeysMax = 500
 
-func newTallier(t *table, target *rediscache.Target, rule *mapping.Mapping, others []Cache) *tallier {
+func newTallier(t *table, target rediscache.Target, rule *mapping.Mapping, others []Cache) *tallier {
 	x := &tallier{rule: rule, target: target, others: others}
 	for _, template := range rule.Spec().Templates() {
 		x.outlines = append(x.outlines, outlineOf(template))

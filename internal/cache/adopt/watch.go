@@ -15,7 +15,7 @@ import (
 // watch has the Scout's checks of one revision of a mapping.
 type watch struct {
 	*Scout
-	target   *rediscache.Target
+	target   rediscache.Target
 	revision uint64
 	inactive string // see fsm.Mapping; the templates are numbered without those
 

@@ -138,7 +138,7 @@ func (m Mappings) writersOf(target string) (rules []*mapping.Mapping) {
 	return rules
 }
 
-func examineExisting(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target *rediscache.Target, keys []string, into *sample) error {
+func examineExisting(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target rediscache.Target, keys []string, into *sample) error {
 	requests := make([]rediscache.KeyRequest, len(keys))
 	for i, key := range keys {
 		requests[i] = rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()}

@@ -18,7 +18,7 @@ import (
 const shownBytesMax = 64 << 10
 
 // look shows a row, its rendering, and what the cache holds for each of its keys.
-func look(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target *rediscache.Target, encoded string) (api.KeyCheck, error) {
+func look(ctx context.Context, rule *mapping.Mapping, source shard.Rows, target rediscache.Target, encoded string) (api.KeyCheck, error) {
 	tuple, err := mapping.DecodeKey(encoded)
 	if err != nil {
 		return api.KeyCheck{}, edgeError(err)
@@ -91,7 +91,7 @@ func foreignVerdict(rule *mapping.Mapping, key string, row *mapping.Row, held ma
 	return verdict.String()
 }
 
-func readCache(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, keys []string) ([]mapping.Actual, []rediscache.GuardState, error) {
+func readCache(ctx context.Context, rule *mapping.Mapping, target rediscache.Target, keys []string) ([]mapping.Actual, []rediscache.GuardState, error) {
 	requests, names := make([]rediscache.KeyRequest, len(keys)), make([]string, len(keys))
 	for i, key := range keys {
 		requests[i], names[i] = rediscache.KeyRequest{Key: key, Type: rule.Spec().Encoding.Type()}, rule.Guard(key)

@@ -83,7 +83,7 @@ func (m Mappings) plannedRule(ctx context.Context, name string, raw []byte) (*ma
 	return found.Mapping, nil
 }
 
-func rewritesOf(ctx context.Context, rule *mapping.Mapping, target *rediscache.Target, rows []mapping.Row, heldType string) ([]Rewrite, error) {
+func rewritesOf(ctx context.Context, rule *mapping.Mapping, target rediscache.Target, rows []mapping.Row, heldType string) ([]Rewrite, error) {
 	var sample []Rewrite
 	var requests []rediscache.KeyRequest
 	for i, row := range rows {

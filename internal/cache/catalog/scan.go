@@ -40,7 +40,7 @@ func (m Mappings) scanSome(ctx context.Context, wanted keySearch) (foundKeys, er
 	})
 }
 
-func scanTogether(ctx context.Context, target *rediscache.Target, all []keySearch) ([]foundKeys, error) {
+func scanTogether(ctx context.Context, target rediscache.Target, all []keySearch) ([]foundKeys, error) {
 	results := make([]foundKeys, len(all))
 	var searches []*rediscache.Search
 	for i, wanted := range all {

@@ -28,7 +28,7 @@ func mappingsOn(t *testing.T, dsn, redis string) Mappings {
 	}
 	t.Cleanup(func() { _, _ = source.Close(), target.Close() })
 
-	servers := Servers{Sources: map[string]*mysql.Source{"main": source}, Targets: map[string]*rediscache.Target{"cache": target}}
+	servers := Servers{Sources: map[string]*mysql.Source{"main": source}, Targets: map[string]rediscache.Target{"cache": target}}
 	return NewMappings(servers, solo.New("n1"), &mapping.Cache{}, nil)
 }
 

@@ -102,7 +102,7 @@ func (p predecessor) isStillCurrent(planned *mapping.Mapping) bool {
 
 // notOwn returns those of some keys that a predecessor has not written. Nobody has looked after former keys, and another type
 // replaces a whole key, so in these cases the value must show it.
-func (p predecessor) notOwn(ctx context.Context, planned *mapping.Mapping, target *rediscache.Target, keys []string) ([]string, error) {
+func (p predecessor) notOwn(ctx context.Context, planned *mapping.Mapping, target rediscache.Target, keys []string) ([]string, error) {
 	var others []string
 	for _, key := range keys {
 		own := parses(p.Mapping, key)

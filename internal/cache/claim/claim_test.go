@@ -38,7 +38,7 @@ func newCluster(t *testing.T, redis *services.RedisServer, id, database string) 
 	t.Cleanup(func() { _, _ = source.Close(), target.Close() })
 	c := &cluster{t: t, log: solo.New("n1"), redis: redis}
 	c.Keeper = &Keeper{Log: namedLog{c.log, id}, Logger: slog.New(slog.DiscardHandler), Mappings: &mapping.Cache{},
-		Sources: map[string]*mysql.Source{"main": source}, Targets: map[string]*rediscache.Target{"cache": target}}
+		Sources: map[string]*mysql.Source{"main": source}, Targets: map[string]rediscache.Target{"cache": target}}
 	c.elect()
 	return c
 }
@@ -199,7 +199,7 @@ func TestClaims_StoppedCacheStaysStopped(t *testing.T) {
 	}
 	younger.log.Must(t, fsm.DeleteMapping{Name: "orders", Force: true})
 	younger.look()
-	if keys := older.redis.Client.Keys(t.Context(), "*").Val(); len(keys) > 0 {
+	if keys := older.redis.Keys("*"); len(keys) > 0 {
 		t.Errorf("%v is left", keys)
 	}
 }
@@ -230,7 +230,7 @@ func TestClaims_RestoredClusterGoesOnWithItsOwn(t *testing.T) {
 	}
 	lost.age(replacedAfter + time.Second)
 	restored.look()
-	if all := fmt.Sprint(redis.Client.HGetAll(t.Context(), claimsKey).Val()); restored.holds() || strings.Contains(all, "lost") {
+	if all := fmt.Sprint(redis.HGetAll(claimsKey)); restored.holds() || strings.Contains(all, "lost") {
 		t.Errorf("the former claim is not replaced: %s", all)
 	}
 }
@@ -257,7 +257,7 @@ func TestClaims_AreKeptInAFullRedisWithTheFieldsOfLaterReleases(t *testing.T) {
 	redis.Do("CONFIG", "SET", "maxmemory", 1)
 	c := newCluster(t, redis, "production", "shop")
 	c.add("order:{id}", mapping.WriteThrough)
-	if text := redis.Client.HGet(t.Context(), claimsKey, "claims").Val(); !strings.Contains(text, later) || !strings.Contains(text, "production") {
+	if text := redis.HGet(claimsKey, "claims"); !strings.Contains(text, later) || !strings.Contains(text, "production") {
 		t.Errorf("the claims are %s", text)
 	}
 	others, err := c.OfOthers(t.Context(), "orders", []string{"user:1", "order:1"})
@@ -313,7 +313,7 @@ func TestClaims_CopyNeverWritesWhateverHappensToTheOriginal(t *testing.T) {
 	for step := range 200 {
 		events[r.IntN(len(events))]()
 		copied.look()
-		claims := original.redis.Client.HGet(t.Context(), claimsKey, "claims").Val()
+		claims := original.redis.HGet(claimsKey, "claims")
 		if !copied.holds() || original.rival() != (observe.Claim{}) || original.needsRepair() || strings.Contains(claims, "restored") {
 			t.Fatalf("at step %d the copy has %+v, and the original %+v", step, copied.rival(), original.rival())
 		}

@@ -40,7 +40,7 @@ type Keeper struct {
 	Mappings *mapping.Cache
 	Sources  map[string]*mysql.Source
 	Shards   *shard.Reader
-	Targets  map[string]*rediscache.Target
+	Targets  map[string]rediscache.Target
 
 	views     sync.Map // target -> *view, once this term has looked at it
 	takeOvers sync.Map // cache -> time.Time of the request

@@ -21,7 +21,7 @@ type register struct {
 }
 
 // readRegister reads the hash. It does not fetch or parse the text again if that is the known one.
-func readRegister(ctx context.Context, target *rediscache.Target, known register) (register, error) {
+func readRegister(ctx context.Context, target rediscache.Target, known register) (register, error) {
 	for range readsMax {
 		read, err := target.ReadClaims(ctx, known.Claims, slices.Collect(maps.Keys(known.sections)))
 		if err != nil {
@@ -74,7 +74,7 @@ func (r register) replacedBy(own string, claims []Claim) (owners []string) {
 
 // write stores and renews the claims of an owner. It removes the claims that they replace, and those that are very old. It
 // reports whether the hash was still as it had been read.
-func (r register) write(ctx context.Context, target *rediscache.Target, own string, claims []Claim) (bool, error) {
+func (r register) write(ctx context.Context, target rediscache.Target, own string, claims []Claim) (bool, error) {
 	sections := map[string]any{}
 	var gone []string
 	for owner, theirs := range r.claims {

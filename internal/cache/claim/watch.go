@@ -29,7 +29,7 @@ const (
 type watch struct {
 	keeper *Keeper
 	name   string
-	target *rediscache.Target
+	target rediscache.Target
 
 	register   register
 	denied     bool                   // the account may not use it

@@ -25,7 +25,7 @@ const (
 // Task follows the prefixes of all caches while this node leads. Its methods may be called from any goroutine.
 type Task struct {
 	log     leader.Log
-	targets map[string]*rediscache.Target
+	targets map[string]rediscache.Target
 	logger  *slog.Logger
 
 	mu       sync.Mutex
@@ -36,7 +36,7 @@ type Task struct {
 type place struct{ target, prefix string }
 
 // New returns a task, and starts nothing.
-func New(log leader.Log, targets map[string]*rediscache.Target, logger *slog.Logger) *Task {
+func New(log leader.Log, targets map[string]rediscache.Target, logger *slog.Logger) *Task {
 	return &Task{log: log, targets: targets, logger: logger, watchers: map[place]*watcher{}}
 }
 

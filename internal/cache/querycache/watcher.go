@@ -38,7 +38,7 @@ type mark struct {
 
 // watcher keeps the names of the keys with one prefix, and removes those keys when it is asked to.
 type watcher struct {
-	target *rediscache.Target
+	target rediscache.Target
 	prefix string
 	now    func() mark
 	logger *slog.Logger
@@ -63,7 +63,7 @@ type watcher struct {
 	note     string
 }
 
-func newWatcher(target *rediscache.Target, prefix string, now func() mark, logger *slog.Logger) *watcher {
+func newWatcher(target rediscache.Target, prefix string, now func() mark, logger *slog.Logger) *watcher {
 	return &watcher{target: target, prefix: prefix, now: now, logger: logger, bytesMax: nameBytesMax,
 		wake: make(chan struct{}, 1), progress: make(chan struct{})}
 }
@@ -130,7 +130,7 @@ func (w *watcher) follow(ctx context.Context) error {
 	}
 	defer feed.Close()
 
-	if feed.Refusal != "" {
+	if feed.Refusal() != "" {
 		w.setNote(fmt.Sprintf("each change needs a slow scan of Redis for the prefix %s, because it refuses CLIENT TRACKING", w.prefix))
 		if err := w.awaitRequest(ctx, feed); err != nil {
 			return err
@@ -156,7 +156,7 @@ func (w *watcher) follow(ctx context.Context) error {
 }
 
 // awaitRequest collects the reported names until a removal is asked for.
-func (w *watcher) awaitRequest(ctx context.Context, feed *rediscache.Feed) error {
+func (w *watcher) awaitRequest(ctx context.Context, feed rediscache.Feed) error {
 	poll := time.NewTicker(pollEvery)
 	defer poll.Stop()
 	for {
@@ -180,7 +180,7 @@ func (w *watcher) awaitRequest(ctx context.Context, feed *rediscache.Feed) error
 
 // collect remembers some names. Redis reports those of all its databases, and keys that are gone, so a report alone
 // does not show that the application uses the prefix here.
-func (w *watcher) collect(ctx context.Context, feed *rediscache.Feed, names []string) error {
+func (w *watcher) collect(ctx context.Context, feed rediscache.Feed, names []string) error {
 	w.remember(names)
 	if w.sawKey.Load() {
 		return nil
@@ -195,7 +195,7 @@ func (w *watcher) collect(ctx context.Context, feed *rediscache.Feed, names []st
 }
 
 // removeAll removes the keys that have been written so far.
-func (w *watcher) removeAll(ctx context.Context, feed *rediscache.Feed) error {
+func (w *watcher) removeAll(ctx context.Context, feed rediscache.Feed) error {
 	if err := errors.Join(feed.Verify(ctx), feed.Poll(ctx)); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (w *watcher) removeAll(ctx context.Context, feed *rediscache.Feed) error {
 }
 
 // scan finds the names anew. While a removal is asked for, it removes each key as soon as it has found it.
-func (w *watcher) scan(ctx context.Context, feed *rediscache.Feed, keysPerSecond time.Duration) error {
+func (w *watcher) scan(ctx context.Context, feed rediscache.Feed, keysPerSecond time.Duration) error {
 	w.forget()
 	w.overflowed = false
 
@@ -239,7 +239,7 @@ func (w *watcher) scan(ctx context.Context, feed *rediscache.Feed, keysPerSecond
 }
 
 // take removes the keys that a scan has found if a removal is asked for, and otherwise remembers them.
-func (w *watcher) take(ctx context.Context, feed *rediscache.Feed, names []string) error {
+func (w *watcher) take(ctx context.Context, feed rediscache.Feed, names []string) error {
 	if !w.isAsked() {
 		return w.collect(ctx, feed, names)
 	}
@@ -275,13 +275,13 @@ func (w *watcher) forget() {
 	w.nameBytes = 0
 }
 
-func (w *watcher) removeKnown(ctx context.Context, feed *rediscache.Feed) error {
+func (w *watcher) removeKnown(ctx context.Context, feed rediscache.Feed) error {
 	names := slices.Collect(maps.Keys(w.names))
 	w.forget() // after an error, a new scan finds them
 	return w.unlink(ctx, feed, names)
 }
 
-func (w *watcher) unlink(ctx context.Context, feed *rediscache.Feed, names []string) error {
+func (w *watcher) unlink(ctx context.Context, feed rediscache.Feed, names []string) error {
 	for some := range slices.Chunk(names, unlinkedAtMax) {
 		removed, err := feed.Unlink(ctx, some)
 		if err != nil {

@@ -32,7 +32,7 @@ const (
 // Options describes a check.
 type Options struct {
 	Source *mysql.Source
-	Target *rediscache.Target
+	Target rediscache.Target
 
 	Zone          string        // in which the application reads times; default: that of the source's address, if it has one
 	Confirm       time.Duration // for which a difference must last

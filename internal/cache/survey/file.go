@@ -62,7 +62,7 @@ func (c *check) planEntry(ctx context.Context, entry appfile.Cache, source, targ
 	log := solo.New("survey") // a cluster that has no cache yet
 	sources := map[string]*mysql.Source{source: c.Source}
 	reader := &shard.Reader{Servers: sources, Log: log}
-	servers := catalog.Servers{Sources: sources, Targets: map[string]*rediscache.Target{target: c.Target}, Shards: reader}
+	servers := catalog.Servers{Sources: sources, Targets: map[string]rediscache.Target{target: c.Target}, Shards: reader}
 	planner := plan.Planner{Log: log, Catalog: catalog.NewMappings(servers, log, &mapping.Cache{}, nil),
 		Ways: map[string][]string{source: {mapping.WayBinlog}}, Targets: []string{target}, Zones: map[string]string{source: c.Source.Zone()}}
 

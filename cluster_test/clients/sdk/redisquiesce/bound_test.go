@@ -70,7 +70,7 @@ func (b *bounded) cacheOn(rdb redis.UniversalClient, options ...redisquiesce.Cac
 
 func (b *bounded) publish(templates ...string) *bounded {
 	must(b.T, b.cluster.Adopt("numbers", templates...))
-	quiescetest.PublishWatermarks(b.T, b.cluster, b.server.Client)
+	quiescetest.PublishWatermarks(b.T, b.cluster, services.GoRedis(b.server))
 	time.Sleep(20 * time.Millisecond) // so that all loads begin after the first watermark
 	return b
 }

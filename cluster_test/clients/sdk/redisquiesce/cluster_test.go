@@ -14,7 +14,7 @@ import (
 
 // A Cache and the cluster use the same guards, so each of them sees what the other has done to a key.
 
-func (s store) target() *rediscache.Target {
+func (s store) target() rediscache.Target {
 	s.Helper()
 	target, err := rediscache.Open(rediscache.Config{Name: "cache", Addr: s.client.(*redis.Client).Options().Addr})
 	if err != nil {
@@ -24,7 +24,7 @@ func (s store) target() *rediscache.Target {
 	return target
 }
 
-func (s store) begin(target *rediscache.Target, key string) *rediscache.Batch {
+func (s store) begin(target rediscache.Target, key string) rediscache.Batch {
 	s.Helper()
 	batch, err := target.Begin(s.Context(), []string{key})
 	if err != nil {
@@ -34,7 +34,7 @@ func (s store) begin(target *rediscache.Target, key string) *rediscache.Batch {
 	return batch
 }
 
-func (s store) apply(batch *rediscache.Batch, token uint64, write mapping.Write) rediscache.Outcome {
+func (s store) apply(batch rediscache.Batch, token uint64, write mapping.Write) rediscache.Outcome {
 	s.Helper()
 	write.Guard = mapping.GuardKey("qg:", write.Key)
 	outcomes, err := batch.Apply(s.Context(), []rediscache.Guarded{{Token: token, Write: write}})

@@ -57,7 +57,7 @@ func TestInMemory_ReadAfterAnInvalidationIsNeverStale(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t)
 	m := newRemembering(t, redis.NewClient(&redis.Options{Addr: harness.Distant(t, server.Addr, 4*time.Millisecond)}))
-	writer := newCache(t, server.Client)
+	writer := newCache(t, services.GoRedis(server))
 
 	var readers sync.WaitGroup
 	defer readers.Wait()
@@ -153,7 +153,7 @@ func TestInMemory_IsNeverStaleWithIOThreads(t *testing.T) {
 	t.Parallel()
 	server := services.OwnRedis(t, "--io-threads", "4")
 	m := newRemembering(t, redis.NewClient(&redis.Options{Addr: server.Addr}))
-	writer := newCache(t, server.Client)
+	writer := newCache(t, services.GoRedis(server))
 	keys := []string{"n:1"}
 	for i := range 99 {
 		keys = append(keys, fmt.Sprint("n:other:", i))
@@ -272,7 +272,7 @@ func TestAllowStale_ReturnsNothingOlderThanItsAge(t *testing.T) {
 	}
 
 	for text, err := range map[string]error{
-		"InMemory(64<<20)": refusalOf[int, int](newCache(t, b.server.Client), "n:{id}", redisquiesce.AllowStale(time.Second)),
+		"InMemory(64<<20)": refusalOf[int, int](newCache(t, services.GoRedis(b.server)), "n:{id}", redisquiesce.AllowStale(time.Second)),
 		"Strict forbids":   refusalOf[int, int](b.cache, "n:{id}", redisquiesce.AllowStale(time.Second), redisquiesce.Strict()),
 	} {
 		if err == nil || !strings.Contains(err.Error(), text) {

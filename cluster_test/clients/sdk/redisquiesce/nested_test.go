@@ -191,7 +191,7 @@ func TestNested_TellsTwoFillsWithTheSameHeaderApart(t *testing.T) {
 		p.wantCurrent(version, "at its load")
 
 		// Both loads begin in the same millisecond, and draw the same random bits. The byte of the type differs from that of the fill.
-		typeTag := ^server.Client.GetRange(t.Context(), "page:1", headerBytes+1, headerBytes+1).Val()[0]
+		typeTag := ^services.GoRedis(server).GetRange(t.Context(), "page:1", headerBytes+1, headerBytes+1).Val()[0]
 		server.Do("SETRANGE", "page:1", headerBytes-8, binary.BigEndian.AppendUint64(nil, 1<<24|uint64(typeTag)<<14))
 
 		wantCounter(t, versions, version, "after a fill with the same header")

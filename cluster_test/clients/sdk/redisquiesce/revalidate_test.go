@@ -263,7 +263,7 @@ func TestNested_HitReadsOnlyTheHeadersOfInnerValues(t *testing.T) {
 	}{{0, "+getrange"}, {valueBytes, "+getrange"}, {0, "-getrange"}, {valueBytes, "-getrange"}} {
 		server.Do("FLUSHALL")
 		server.Do("ACL", "SETUSER", "default", c.rule)
-		cache := newCache(t, server.Client, redisquiesce.InMemory(c.memory))
+		cache := newCache(t, services.GoRedis(server), redisquiesce.InMemory(c.memory))
 		users, err := redisquiesce.NewTyped(cache, "user:{id}", time.Hour, func(context.Context, int) ([]byte, error) { return make([]byte, valueBytes), nil })
 		must(t, err)
 		var loads atomic.Int64

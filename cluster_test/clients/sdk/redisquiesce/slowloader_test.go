@@ -133,7 +133,7 @@ func (w *slowWorld) overtake(ctx context.Context, read read, load loader) (waite
 	}
 
 	holds := make(chan struct{})
-	other := newCache(w.T, w.server.Client, redisquiesce.LoadFor(time.Hour), redisquiesce.LeaseFor(time.Hour))
+	other := newCache(w.T, services.GoRedis(w.server), redisquiesce.LoadFor(time.Hour), redisquiesce.LeaseFor(time.Hour))
 	holder := begin(w.Context(), other, func(context.Context, int) (int64, error) {
 		close(holds)
 		<-w.paused
@@ -365,7 +365,7 @@ func TestSlowLoader_OnItsCallersConnectionFailsOnlyIfAStatementWasInterrupted(t 
 			tx, err := w.pool.BeginTx(t.Context(), nil)
 			must(t, err)
 
-			cache := newCache(t, w.server.Client, redisquiesce.LoadFor(loadFor), redisquiesce.LeaseFor(time.Hour))
+			cache := newCache(t, services.GoRedis(w.server), redisquiesce.LoadFor(loadFor), redisquiesce.LeaseFor(time.Hour))
 			var errQuery error
 			n, err := getUnbounded(redisquiesce.Bypass(t.Context()), t, cache, "n:", func(ctx context.Context, _ int) (int64, error) {
 				ctx, cancel := context.WithTimeout(ctx, time.Minute)
