@@ -172,6 +172,7 @@ url() {
 
 build_programs() {
 	find_go
+	compile_quickly
 	(cd "$REPOSITORY" && compile_with_progress ./cmd/node ./cmd/quiesce)
 	build_program quiesce-node ./cmd/node
 	build_program quiesce ./cmd/quiesce
@@ -476,6 +477,7 @@ status_json() {
 command_demo() {
 	[[ $# -eq 0 || $* == --json ]] || die $EXIT_USAGE "demo takes --json and nothing else."
 	find_go
+	compile_quickly
 	need_servers
 	mkdir -p "$REPOSITORY/.data"
 	DEMO=$(mktemp -d "$REPOSITORY/.data/demo.XXXXXX")

@@ -17,6 +17,7 @@ main() {
 	(($# == 0)) || die $EXIT_USAGE "it takes no argument."
 	cd "$REPOSITORY"
 	find_go
+	compile_quickly # so that the tests need not compile the same packages again
 	export GOGC=${GOGC:-400} # the compiler and the analyzers trade memory for time
 	STATICCHECK=$(GOWORK=off "$GO" -C tools tool -n staticcheck)
 	NEW=$(new_sources go)

@@ -248,6 +248,18 @@ find_go() {
 	die $EXIT_UNAVAILABLE "Go is not installed; install Go 1.27 or newer (https://go.dev/dl) and run this again."
 }
 
+# compile_quickly makes the go command trade a little of the programs' speed for a shorter build. It is for the demo and the tests, which
+# so share their packages, and never for what is installed, released or measured.
+#
+# Without inlining, this repository and go-redis compile much faster. No debugger reads these programs, so they need no DWARF. The other
+# libraries keep their flags, so that what scripts/install.sh has compiled of them serves here too.
+compile_quickly() {
+	local packages
+	for packages in github.com/quiescehq/quiesce/... github.com/redis/go-redis/...; do
+		GOFLAGS+=" '-gcflags=$packages=-l -dwarf=false'"
+	done
+}
+
 # compile_with_progress [FLAG...] PACKAGE... fills the build cache, and prints a line every ten seconds for as long as that takes.
 # The command that follows reports what does not compile.
 compile_with_progress() {

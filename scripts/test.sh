@@ -22,9 +22,7 @@ mariadb-11.8 redis-8
 mysql valkey
 mysql-8.0 redis-7
 mysql-8.4 redis-8.8 --io-threads 4' # see unpack in packages.sh; further words are options of Redis
-# These come first, so that none of them runs alone at the end. Those of the replica often wait.
-readonly SLOWEST=(./cluster_test ./cluster_test/restart/instances ./cluster_test/cache/{ordinary,lifecycle,firstuse,frameworks} ./cluster_test/releases ./outbox ./outbox/capture
-	./reconcile ./internal/cluster/replica/... ./httpapi ./internal/backend/mysql ./internal/reaper)
+readonly MEASURES=' --?(bench|[a-z]+profile)[ =]'
 readonly NAMES_TESTS=' --?run[ =]' # matches the arguments of go test
 # With these arguments, go test has to run the test binaries itself.
 readonly NEEDS_GO_TEST=' --?(c|cover[a-z]*|[a-z]+profile|trace|fuzz|bench|list)[ =]'
@@ -66,6 +64,7 @@ main() {
 	[[ ${QUIESCE_TEST_SLOTS:-1} =~ ^[1-9][0-9]*$ ]] || die $EXIT_USAGE "QUIESCE_TEST_SLOTS is '$QUIESCE_TEST_SLOTS'; set it to a number such as 4, or unset it."
 	cd "$REPOSITORY"
 	find_go
+	[[ " $* " =~ $MEASURES ]] || compile_quickly
 	if [[ $MODE != quick && $# == 0 ]]; then RESULTS=$REPOSITORY/.data/$MODE; fi # only a whole run is resumed
 	open_run
 	start_servers
@@ -73,7 +72,7 @@ main() {
 	await_servers # a missing server is reported before anything compiles
 	open_pool
 	open_report "$@"
-	if [[ $MODE == quick ]]; then run_quick_tests "$@"; else run_stages "$@"; fi
+	if [[ $MODE == quick && $# != 0 ]]; then run_chosen_tests "$@"; else run_stages "$@"; fi
 }
 
 # run_long_suite SUITE [OPTION...] runs the tests TestLong_… of one package. It calls their binary itself, because go test
@@ -83,6 +82,7 @@ run_long_suite() {
 	[[ -e $folder/long_test.go ]] || die $EXIT_USAGE "--long needs a folder of cluster_test that has a long_test.go, such as cache/lifecycle."
 	cd "$folder"
 	find_go
+	compile_quickly
 	open_run
 	GOWORK=off "$GO" test -c -buildvcs=false -o "$RUN/suite" .
 	PATH=$(dirname "$(command -v "$GO")"):$PATH QUIESCE_TEST_TIER=long TMPDIR=$RUN/tmp \
@@ -283,11 +283,12 @@ names_packages() {
 	return 1
 }
 
-run_quick_tests() {
+# run_chosen_tests passes the arguments to go test.
+run_chosen_tests() {
 	local packages=() code=0
 	step "build and test"
 	if ! names_packages "$@"; then
-		mapfile -t packages < <("$GO" list -e "${SLOWEST[@]}" ./... ./client/...)
+		packages=(./... ./client/...)
 		[[ " $* " =~ $NAMES_TESTS ]] || export QUIESCE_TEST_TIER=quick
 
 		# With an empty build cache, compiling uses all processors for minutes, and running tests would time out.
@@ -305,7 +306,10 @@ run_quick_tests() {
 # run_stages leaves the choice and the order of the tests to command cluster_test/run/stages.
 run_stages() {
 	local race=false code=0
-	if [[ $MODE == extras ]]; then
+	if [[ $MODE == quick ]]; then
+		export QUIESCE_TEST_TIER=quick
+		set -- -timeout $TIMEOUT
+	elif [[ $MODE == extras ]]; then
 		step "vet the framework examples"
 		GOWORK=off "$GO" -C examples/frameworks vet ./... || code=$?
 	elif [[ $MODE == full ]] && c_compiler; then
@@ -322,6 +326,7 @@ run_stages() {
 		"$GO" build -o "$RUN/stages" ./cluster_test/run/stages
 		print_events "$RUN/stages" -mode "$MODE" -race=$race -scratch "$RUN" -results "$RESULTS" -- "$@" || code=$?
 	fi
+	if [[ $MODE == quick ]]; then step "the modules outside go.work are not counted, and --full and --extras test them"; fi
 	tell_results "$code"
 	return "$code"
 }

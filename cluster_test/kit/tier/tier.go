@@ -14,6 +14,12 @@ const envTier = "QUIESCE_TEST_TIER"
 // RunByAttribute is the attribute in the output of go test that names the command which runs a skipped test.
 const RunByAttribute = "run-by"
 
+// These commands run the tests that the quick tier skips.
+const (
+	FullRun = "scripts/test.sh --full"
+	Nightly = "make nightly"
+)
+
 // BuildStepAttribute marks a function that go test runs, but that only prepares the tests.
 const BuildStepAttribute = "build-step"
 
@@ -35,7 +41,7 @@ func Full(t testing.TB) {
 		t.Fatal("call tier.Full in the test itself, and not in a helper or a subtest")
 	}
 	if !IsFull() {
-		skip(t, "slow, or judged by the clock", "scripts/test.sh --full")
+		skip(t, "slow, or judged by the clock", FullRun)
 	}
 }
 
@@ -47,14 +53,14 @@ func Extra(t testing.TB) {
 		t.Fatal("call tier.Extra in the test itself, and not in a helper or a subtest")
 	}
 	if !IsFull() || os.Getenv(envTier) == "full" {
-		skip(t, "compiles much other code, and is part of make extras", "make nightly")
+		skip(t, "compiles much other code, and is part of make extras", Nightly)
 	}
 }
 
 // Long skips a test of a long suite, unless the long tier was asked for.
 func Long(t testing.TB) {
 	if !IsLong() {
-		skip(t, "part of a long suite, whose target is in make help", "make nightly")
+		skip(t, "part of a long suite, whose target is in make help", Nightly)
 	}
 }
 

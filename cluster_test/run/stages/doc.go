@@ -1,9 +1,11 @@
-// Command stages runs the tests of scripts/test.sh --full, --extras and --stores, in stages that never overlap:
+// Command stages runs the tests of scripts/test.sh, also with --full, --extras and --stores, in stages that never overlap:
 //
 //	build     compiles and links every test binary and every program, and fetches the tools of other projects
 //	compute   the tests that keep a CPU busy by themselves, or that call the compiler
 //	packages  the other tests of packages, with the race detector
 //	nodes     the tests with real nodes, as many at once as their weights allow
+//
+// The quick tier builds only the packages in which it runs a test, and then runs all of them in one stage.
 //
 // A node that gets no CPU time rightly meets its own timeouts, and its test then fails without a fault in the product. So nothing
 // compiles beside a node, and package pool admits tests by the CPU time that they needed in an earlier run.

@@ -6,6 +6,8 @@ import (
 	"path"
 	"regexp"
 	"strings"
+
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // test is a top-level test, example or fuzz test.
@@ -16,6 +18,19 @@ type test struct {
 }
 
 func (t test) calls(function string) bool { return strings.Contains(t.source, function+"(t)") }
+
+func (t test) isInWorkspace() bool { return t.module == "." || t.module == "client" }
+
+// runBy returns the command that runs a test which the quick tier skips, and "" for a test of that tier.
+func (t test) runBy() string {
+	switch {
+	case t.calls("tier.Extra"), t.calls("tier.Long"):
+		return tier.Nightly
+	case t.calls("tier.Full"):
+		return tier.FullRun
+	}
+	return ""
+}
 
 // testName matches what follows "func ". The sources are formatted, so each function begins a line.
 var testName = regexp.MustCompile(`^((?:Test|Example|Fuzz)[^(]*)\(`)

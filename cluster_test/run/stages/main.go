@@ -53,7 +53,7 @@ func main() {
 
 func runTests() error {
 	r := &run{out: os.Stdout, weights: parseWeights(recordedWeights)}
-	flag.StringVar(&r.mode, "mode", modeFull, "full, extras or stores")
+	flag.StringVar(&r.mode, "mode", modeFull, "quick, full, extras or stores")
 	flag.BoolVar(&r.race, "race", false, "use the race detector")
 	flag.StringVar(&r.scratch, "scratch", "", "the folder of the run, with a pair of servers in each folder below servers/")
 	flag.StringVar(&r.results, "results", "", "the folder for the results")
@@ -67,6 +67,14 @@ func runTests() error {
 		return err
 	}
 
+	if r.mode == modeQuick {
+		var idle []test
+		tests, idle = splitByQuickTests(tests)
+		if err := printSkipped(r.out, idle); err != nil {
+			return err
+		}
+	}
+
 	// The longest jobs start first, so that none of them runs alone at the end.
 	jobs := r.plan(tests)
 	slices.SortStableFunc(jobs, func(a, b job) int { return cmp.Compare(r.weights[b.folder].seconds, r.weights[a.folder].seconds) })
@@ -74,7 +82,8 @@ func runTests() error {
 	ctx, stop := harness.Interrupted()
 	defer stop()
 	err = r.all(ctx, jobs)
-	if err != nil && !errors.Is(err, errTestsFailed) {
+	hasEnded := err == nil || errors.Is(err, errTestsFailed)
+	if !hasEnded || r.mode == modeQuick {
 		return err
 	}
 	return cmp.Or(r.saveWeights(jobs), err)

@@ -10,6 +10,7 @@ import (
 
 // The modes are named after the options of scripts/test.sh.
 const (
+	modeQuick  = "quick"
 	modeFull   = "full"
 	modeExtras = "extras"
 	modeStores = "stores"
@@ -20,9 +21,10 @@ const (
 	stageCompute  = "compute"
 	stagePackages = "packages"
 	stageNodes    = "nodes"
+	stageQuick    = "tests"
 )
 
-var stages = []string{stageBuild, stageCompute, stagePackages, stageNodes}
+var stages = []string{stageBuild, stageCompute, stagePackages, stageNodes, stageQuick}
 
 // pooled is the load of a job whose tests wait for the pool. Such jobs only have to keep the pool supplied with tests.
 const pooled = 0.25
@@ -68,6 +70,9 @@ var rules = []rule{
 	{folders: anywhere, stage: stagePackages, race: true, load: 0.4},
 }
 
+// quickRule is for all tests of the quick tier. They are few and have no race detector, so they share one stage.
+var quickRule = rule{stage: stageQuick, load: 0.4}
+
 // job is one run of a test binary.
 type job struct {
 	binary
@@ -97,6 +102,9 @@ type request struct {
 // plan groups the requested tests into jobs.
 func (r request) plan(tests []test) (jobs []job) {
 	for _, t := range tests {
+		if r.mode == modeQuick && t.isInWorkspace() {
+			t.module = "." // with its own go.mod, the SDK and its libraries would be compiled a second time
+		}
 		rule := r.ruleOf(t)
 		race := r.race && r.mode == modeFull && (rule.race || len(r.folders) > 0)
 
@@ -113,6 +121,10 @@ func (r request) plan(tests []test) (jobs []job) {
 }
 
 func (r request) ruleOf(t test) *rule {
+	if r.mode == modeQuick {
+		return &quickRule
+	}
+
 	splitsPackages := !r.namesTests && len(r.folders) == 0
 	return &rules[slices.IndexFunc(rules, func(candidate rule) bool {
 		matchesName := candidate.tests == nil || splitsPackages && candidate.tests.MatchString(t.name)
@@ -140,6 +152,8 @@ func (r request) includes(t test) bool {
 	}
 
 	switch r.mode {
+	case modeQuick:
+		return t.isInWorkspace()
 	case modeExtras:
 		return t.module == "bench" || t.calls("tier.Extra")
 	case modeStores:

@@ -124,3 +124,24 @@ func TestWeights_FollowTheMeasuredCPUTime(t *testing.T) {
 		t.Errorf("got the weights %q, want %q", got, want)
 	}
 }
+
+func TestQuickTier_BuildsOnlyPackagesInWhichItRunsATest(t *testing.T) {
+	built, idle := splitByQuickTests([]test{
+		{module: ".", folder: "mixed", name: "TestSlow", source: "tier.Full" + "(t)"},
+		{module: ".", folder: "mixed", name: "TestFast"},
+		{module: "client", folder: "client/api", name: "TestFast"},
+		{module: ".", folder: "suite", name: "TestLong_Day", source: "tier.Long" + "(t)"},
+		{module: "bench", folder: "bench", name: "TestFast"},
+	})
+
+	var got []string
+	for _, j := range (request{mode: modeQuick, pairs: []string{"a"}}).plan(built) {
+		got = append(got, j.module+" "+j.folder+": "+strings.Join(j.tests, " "))
+	}
+	if want := []string{". mixed: TestSlow TestFast", ". client/api: TestFast"}; !slices.Equal(got, want) {
+		t.Errorf("got the jobs %q, want %q", got, want)
+	}
+	if len(idle) != 1 || idle[0].name != "TestLong_Day" {
+		t.Errorf("got the skipped tests %+v, want only that of the suite", idle)
+	}
+}

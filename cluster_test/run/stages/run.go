@@ -101,7 +101,11 @@ func (r *run) stage(ctx context.Context, stage string, record *schedule.Record, 
 		record.Took += time.Since(began)
 	}
 
-	if err := record.Run(ctx, r.out, scheduled); err != nil {
+	progress := r.out
+	if r.mode == modeQuick { // the line that each package prints is enough
+		progress = io.Discard
+	}
+	if err := record.Run(ctx, progress, scheduled); err != nil {
 		return err
 	}
 	fmt.Fprintf(r.out, "== stage %s took %.1f min\n", stage, time.Since(began).Minutes())
@@ -153,6 +157,9 @@ func (r *run) execute(ctx context.Context, j job) error {
 }
 
 func (r *run) variables(j job) []string {
+	if r.mode == modeQuick { // the weights are those of the long forms
+		return nil
+	}
 	variables := []string{r.workspace(j.binary), pool.EnvWeights + "=" + r.weights.of(j.folder)}
 
 	// A part of a run builds only the programs that its tests ask for, and skips no test that it names.
