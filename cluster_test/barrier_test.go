@@ -53,7 +53,7 @@ func TestBarrier_NextReadSeesTheCommitInEachKindOfCache(t *testing.T) {
 	}
 
 	plain := func(update string) { w.Exec(update) }
-	for n := 1; n <= 30; n++ {
+	for n := 1; n <= tier.Choose(10, 30); n++ {
 		for _, c := range []struct {
 			table, key string
 			removed    bool

@@ -27,7 +27,7 @@
 //
 //	a lock and a cache through two failovers  TestMainJob_LockAndCacheOutliveALeaderThatStopsAndOneThatIsKilled
 //	the repair of a wrong key                 TestSpotCheck_RepairsAWrongKey
-//	two clusters with one Redis               TestClaims_SecondClusterWritesOnlyAfterItHasTakenTheKeysOver
+//	adding, adopting and applying caches      TestCaches_AreAddedAdoptedAndApplied
 //	a rollout                                 TestShutdown_RollingRestartOfEverythingIsUnnoticed
 //	quiesce lock run                          TestCLI_LockRunIsTheCommandUnderTheLock
 //

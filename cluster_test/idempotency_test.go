@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 // This test checks G6.
 func TestIdempotency_SameKeyInParallelIsAppliedOnceAcrossAFailover(t *testing.T) {
 	t.Parallel()
-	for _, key := range []string{"any-text", "counted-client/1"} {
+	for _, key := range []string{"any-text", "counted-client/1"}[:tier.Choose(1, 2)] {
 		t.Run(key[:3], func(t *testing.T) {
 			t.Parallel()
 			c := harness.Start(t, harness.Options{})

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // This test checks G1.
@@ -14,7 +15,7 @@ func TestRestart_KillOfAllNodesKeepsEverything(t *testing.T) {
 			t.Parallel()
 			c := harness.Start(t, harness.Options{Settings: map[string]string{"log_store": logStore}})
 			load := startLoad(t, c)
-			for range 2 {
+			for range tier.Choose(1, 2) {
 				for _, n := range c.Nodes {
 					n.Kill()
 				}

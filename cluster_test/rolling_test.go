@@ -11,7 +11,7 @@ import (
 // This is the short run. make rolling runs any number of rounds.
 func TestShutdown_RollingRestartOfEverythingIsUnnoticed(t *testing.T) {
 	t.Parallel()
-	t.Log(rolling.Run(t, rolling.Options{Rounds: 2, Rate: 50}).Line())
+	t.Log(rolling.Run(t, rolling.Options{Rounds: tier.Choose(1, 2), Rate: 50}).Line())
 }
 
 func TestShutdown_CrashesLoseNothingAndOverdrawNoBudget(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // released returns a file that a release wrote: see cluster_test/releases.
@@ -70,7 +72,7 @@ func TestReleased_BackupsHaveRowsInEveryTableAndTheirStatesGoOn(t *testing.T) {
 			t.Errorf("%s: the rewritten snapshot is invalid: %v", commit, err)
 		}
 		st := &story{r: rand.New(rand.NewPCG(3, 4)), s: s, now: s.counters.Now, term: s.counters.Term, next: 1 << 20}
-		for i := range 300 {
+		for i := range tier.Choose(30, 300) {
 			if err := s.check(); err != nil {
 				t.Fatalf("%s, after %d more entries: %v", commit, i, err)
 			}

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // recount counts the instances of a service in the simplest way: it looks at each of them.
@@ -215,7 +217,7 @@ func (f *fleetStory) notice() {
 func TestExpected_IsTheHighestNumberThatWasThereTogether(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(seedOf(t), 0))
-	for range 300 {
+	for range tier.Choose(30, 300) {
 		f := &fleetStory{t: t, s: fleet(t, PutService{MaxUnavailable: 1}, 0), dead: map[string]uint64{}}
 		for range 25 {
 			switch n := r.IntN(10); {

@@ -462,7 +462,7 @@ func history(t *testing.T, seed uint64, entries int) []logged {
 func TestState_SameDigestHoweverTheLogIsApplied(t *testing.T) {
 	t.Parallel()
 	seed := seedOf(t)
-	for run := range uint64(6) {
+	for run := range tier.Choose[uint64](1, 6) {
 		log := history(t, seed+run, 400)
 		batched, single := New(), New()
 		restored := batched // from entry cut on, a state that was read from a snapshot

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
@@ -20,6 +21,7 @@ import (
 // within two pauses after its return. If each retry had doubled its delay, some events would wait for another hour or
 // two.
 func TestOutage_ThreeHoursAreForgottenWithinTwoPauses(t *testing.T) {
+	tier.Full(t)
 	for _, kind := range []string{"target", "source"} {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { longOutage(t, kind) })

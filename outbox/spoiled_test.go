@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/kit/replies"
 	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
@@ -25,6 +26,7 @@ const (
 // Each reply of each server in turn is replaced by an error, cut, or withheld. An event must be done only if its key
 // equals its row, and none may become a dead letter.
 func TestDeliver_NoSpoiledReplyIsTakenForAnAnswer(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	servers := services.Require(t)
 	w := newWorld(t, servers.MySQLDSN, servers.RedisAddr, servers.Prefix, 0)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quiescehq/quiesce/cluster_test/kit/replies"
 	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
@@ -37,6 +38,7 @@ const (
 // reconciliation ends with the same counts as without the fault, or fails if the same reply is damaged on every
 // connection.
 func TestReconciliation_NoSpoiledReplyIsTakenForAnAnswer(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, encoding := range []mapping.Encoding{mapping.JSON, mapping.Hash} {
 		t.Run(string(encoding), func(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 var (
@@ -116,6 +118,7 @@ func simulate(random *rand.Rand, load traffic) (reached int) {
 }
 
 func TestJudge_FailsFewerThanOneOfAThousandGoodRollouts(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	var steady, troubled []traffic
 	for _, perSecond := range []float64{1, 3, 10, 100, 1000} {

@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 func TestFirstStart_NamesTheMissingNodeAndWhyItIsMissing(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.Must(t, `quiesce-node init made --yes --mysql "$M" --redis "$R" --nodes `+

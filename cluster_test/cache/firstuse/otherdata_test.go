@@ -28,6 +28,7 @@ func (u *user) lastingAnswer(flag string) string {
 }
 
 func TestOtherData_OutlivesEverythingThatAWriteThroughCacheDoes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.exec("CREATE TABLE shop.users (name VARCHAR(20) PRIMARY KEY, city TEXT); INSERT INTO shop.users VALUES ('ann', 'Oslo')")

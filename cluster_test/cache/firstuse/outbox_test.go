@@ -21,6 +21,7 @@ func (u *user) outboxTables() int {
 }
 
 func TestOutbox_EachRefusalPrintsTheCommandThatAddsIt(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	u := newUser(t)
 	u.exec("CREATE TABLE shop.items (id INT PRIMARY KEY, name TEXT); INSERT INTO shop.items VALUES (1, 'old')")

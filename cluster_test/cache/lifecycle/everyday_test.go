@@ -5,6 +5,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 // G9. The wrong value is as long as the right one, and nobody runs a command.
@@ -19,6 +20,7 @@ func TestSpotCheck_RepairsAWrongKey(t *testing.T) {
 }
 
 func TestClaims_SecondClusterWritesOnlyAfterItHasTakenTheKeysOver(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	stagingCluster(newScene(t, newWorld(t, api.WayBinlog, 1), "orders"))
 }

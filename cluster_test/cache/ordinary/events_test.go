@@ -24,14 +24,13 @@ type event struct {
 	ofBlog   bool     // the shop should not notice it
 	once     bool     // each of the repairs may happen only once
 	slow     bool     // it belongs to the test of maintenance
-	quick    bool     // scripts/test.sh plays it even without --full
 }
 
 // migrated has the caches of the tables that migrate alters.
 var migrated = []string{"orders", "posts", "accounts", "visits"}
 
 var events = []event{
-	{name: "migration by GORM", play: (*day).migrateLikeGORM, migrates: migrated, quick: true},
+	{name: "migration by GORM", play: (*day).migrateLikeGORM, migrates: migrated},
 	{name: "migration by Rails", play: (*day).migrateLikeRails, migrates: migrated},
 	{name: "migration by Django", play: (*day).migrateLikeDjango, migrates: migrated},
 	{name: "migration by Laravel", play: (*day).migrateLikeLaravel, migrates: migrated},
@@ -46,21 +45,21 @@ var events = []event{
 	{name: "retention job", play: (*day).dropOldPartition, repairs: []string{"notices"}, once: true, slow: true},
 	{name: "reboot of everything", play: (*day).reboot, outage: true, slow: true},
 	{name: "partitions and table options", play: (*day).maintainTables, migrates: append(migrated, "products")},
-	{name: "migration of all shards", play: (*day).migrateShards, migrates: []string{"visits"}, quick: true},
+	{name: "migration of all shards", play: (*day).migrateShards, migrates: []string{"visits"}},
 	{name: "log rotation", play: func(d *day) { d.exec("FLUSH BINARY LOGS") }},
 	{name: "FLUSH TABLES", play: func(d *day) { d.exec("FLUSH TABLES") }},
 	{name: "dump", play: (*day).dump},
-	{name: "restart of each node", play: (*day).restartNodes, outage: true, quick: true},
+	{name: "restart of each node", play: (*day).restartNodes, outage: true},
 	{name: "restart of MySQL", play: (*day).restartMySQL, outage: true},
 	{name: "restart of Redis with its dump", play: (*day).restartRedis, outage: true},
-	{name: "restart of Redis, empty", play: (*day).restartRedisEmpty, outage: true, repairs: []string{"orders", "comments", "notices"}, quick: true},
+	{name: "restart of Redis, empty", play: (*day).restartRedisEmpty, outage: true, repairs: []string{"orders", "comments", "notices"}},
 	{name: "deploy", play: (*day).deploy},
-	{name: "deploy of a changed struct", play: (*day).deployChangedStruct, quick: true},
+	{name: "deploy of a changed struct", play: (*day).deployChangedStruct},
 	{name: "hot key", play: func(d *day) { d.readHotKey(d.shop) }},
-	{name: "bulk update", play: (*day).updateInBulk, outage: true, quick: true},
+	{name: "bulk update", play: (*day).updateInBulk, outage: true},
 	{name: "odd rows", play: (*day).writeOddRows},
 	{name: "blog adds and removes a cache", play: (*day).addAndRemoveCache, ofBlog: true, repairs: []string{"drafts"}},
-	{name: "blog pauses a cache", play: (*day).pauseCache, ofBlog: true, pauses: "posts", quick: true},
+	{name: "blog pauses a cache", play: (*day).pauseCache, ofBlog: true, pauses: "posts"},
 	{name: "blog repairs a cache", play: (*day).repairCache, ofBlog: true, repairs: []string{"tags"}, asks: "tags"},
 }
 

@@ -65,10 +65,11 @@ func requireNoHarm(t *testing.T, h *harm) {
 	}
 }
 
-// This test judges only the counts. Without --full it plays a few events, each of another kind.
+// This test judges only the counts.
 func TestOrdinaryDay_DoesNoHarm(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
-	playShortDay(t, func(e event) bool { return e.quick || (tier.IsFull() && !e.slow) })
+	playShortDay(t, func(e event) bool { return !e.slow })
 }
 
 func TestOrdinaryDay_MaintenanceNeedsNoPerson(t *testing.T) {

@@ -126,6 +126,7 @@ func TestMissedDeletion_NeedsAPersonOnlyForAValueOfAnotherProgram(t *testing.T) 
 }
 
 func TestPause_OfAQuietCacheShowsEverywhere(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := cacheItems(t)
 
@@ -143,6 +144,7 @@ func TestPause_OfAQuietCacheShowsEverywhere(t *testing.T) {
 }
 
 func TestBarrier_ThatCoversNothingFailsAServiceWithTypedCaches(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	w := adoptItems(t, 9)
 	printed := strings.Fields(w.quiesce("token new web use:web"))

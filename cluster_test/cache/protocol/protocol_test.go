@@ -1,6 +1,10 @@
 package protocol
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
+)
 
 // This file explores all interleavings of the protocol that brings a row to the cache, in a model. Two writers commit,
 // may invalidate, and enqueue. Two workers claim, begin, read, apply and settle. A reader takes a lease, reads and
@@ -277,6 +281,7 @@ func (m *model) restartRedis(w modelWorld) {
 // TestProtocol_NoInterleavingEndsStale checks both modes, with and without invalidates of the writers, then with
 // expiry, then with a restart of Redis, then keys without guards, then rows from the binary log, and then a Redis Cluster.
 func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
+	tier.Full(t)
 	for name, r := range map[string]rules{
 		"write-through":                  {writeThrough: true},
 		"write-through, invalidates":     {writeThrough: true, invalidate: true},
@@ -330,6 +335,7 @@ func TestProtocol_NoInterleavingEndsStale(t *testing.T) {
 
 // TestProtocol_EachRuleIsNeeded checks that some interleaving ends stale without the rule.
 func TestProtocol_EachRuleIsNeeded(t *testing.T) {
+	tier.Full(t)
 	for name, r := range map[string]rules{
 		"tokens are compared":               {writeThrough: true, anyToken: true},
 		"tokens are given after the commit": {writeThrough: true, tokenFirst: true},

@@ -10,9 +10,11 @@ import (
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/cluster_test/kit/checks"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 func TestWhy_LocksCachesAndAClusterWithoutALeader(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	place := ownPlace(t)
 	w := newTable(t, place)

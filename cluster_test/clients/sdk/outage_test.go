@@ -15,6 +15,7 @@ import (
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/quiescetest"
 )
 
@@ -46,6 +47,7 @@ func tellsOutage(err error) bool {
 func errOf[T any](_ T, err error) error { return err }
 
 func TestOutage_EveryCandidateLeadsInItsTurnAfterwards(t *testing.T) {
+	tier.Full(t)
 	inEachOutage(t, func(t *testing.T, cluster *quiescetest.Cluster, begin, end func()) {
 		elected := make(chan *client.Leadership, 4)
 		campaign := func(app *client.App, options ...client.LockOption) {

@@ -35,6 +35,7 @@ func TestScripts_ProgramThatIsFoundManyTimesIsPrintedOnce(t *testing.T) {
 }
 
 func TestScripts_OutputOfAFailedRunIsKept(t *testing.T) {
+	tier.Full(t)
 	tier.Servers(t)
 	t.Parallel()
 	folder := t.TempDir()

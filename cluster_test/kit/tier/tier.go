@@ -81,6 +81,14 @@ func Seed() uint64 {
 // IsFull reports whether the slow tests are to run. A test with a short form plays it if they are not.
 func IsFull() bool { return !testing.Short() && os.Getenv(envTier) != "quick" }
 
+// Choose returns the short form of a test's size or cases in the quick tier, and otherwise the full one.
+func Choose[V any](short, full V) V {
+	if IsFull() {
+		return full
+	}
+	return short
+}
+
 func skip(t testing.TB, reason, command string) {
 	t.Attr(RunByAttribute, command)
 	t.Skipf("%s: %s runs it", reason, command)

@@ -11,6 +11,7 @@ import (
 )
 
 func TestReport_CountsEveryTestAndShowsEveryFailure(t *testing.T) {
+	tier.Full(t)
 	tier.Servers(t)
 	run := exec.Command("go", "test", "-json", "-count=2", "./testdata/mixed", "./testdata/killed", "./testdata/absent")
 	run.Env = append(run.Environ(), "QUIESCE_TEST_TIER=quick")

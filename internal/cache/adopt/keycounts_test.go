@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
 func TestFormsOf_CutsWhereAColumnMayStand(t *testing.T) {
@@ -52,6 +53,7 @@ func nineLetters() string {
 }
 
 func TestCensus_KeepsFrequentFormsAmongManyOthers(t *testing.T) {
+	tier.Full(t)
 	c := newKeyCounts([]string{"products"}, nil)
 	c.add("products:all")
 	for i := range 2 * groupsMax {

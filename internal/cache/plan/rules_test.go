@@ -38,7 +38,7 @@ func playHistories(t *testing.T, play func(*history)) {
 	t.Parallel()
 	seed := tier.Seed()
 	t.Log("seed", seed)
-	for i := range uint64(60) {
+	for i := range tier.Choose[uint64](4, 60) {
 		play(&history{world: newWorld(t), Rand: rand.New(rand.NewPCG(seed, i)), excluded: map[string]bool{}})
 	}
 }

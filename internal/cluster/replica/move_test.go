@@ -58,6 +58,7 @@ func (c *cluster) has(n *node, sessions ...string) {
 }
 
 func TestMove_AddressesMayChange(t *testing.T) {
+	tier.Full(t)
 	harness.SkipRaceInRaft(t)
 	t.Parallel()
 	swap := func(a, b int) func(*testing.T, []replica.Peer) {
