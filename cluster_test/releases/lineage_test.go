@@ -95,6 +95,8 @@ func hitsUntilADependencyGoes(t *testing.T, server *services.RedisServer, commit
 			value := recordedValues[name]
 			want, wantErr := name, error(nil)
 			switch {
+			case name == "outermost" && slices.Contains([]string{"78b3b0cc", "a12df790"}, commit):
+				want, wantErr = "", errLoaded // its lineage does not name the fill of outer:1, so the next load replaces it
 			case value.tooOld, deleted == name+":1", slices.Contains(value.dependsOn, deleted):
 				want, wantErr = "", errLoaded
 			case value.absent:
