@@ -34,7 +34,7 @@ func (s *State) CacheChanges(present *State) (changes []CacheChange) {
 func (s *State) succeedCaches(present *State) {
 	s.Mappings("", func(m Mapping) bool {
 		if m.Removal == nil && !catchesUp(m, present) {
-			s.need(m.Name, CauseRestored.Cause(), false)
+			s.need(m.Name, CauseRestored.Cause().AsNeed())
 		}
 		return true
 	})

@@ -3,6 +3,8 @@ package fsm
 import (
 	"bytes"
 	"slices"
+
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // cachesync is the domain of caches that follow a database: mappings, the events that say which keys may be stale, and
@@ -25,6 +27,7 @@ type cachesync struct {
 	formerKeys      table[string, FormerKeys]  // by their ID
 	fanOuts         table[string, FanOut]      // by eventKey
 	batches         table[string, RepeatBatch] // by their id
+	rules           table[string, bool]        // the rules that apply since a command has turned them on: see JoinCauses
 
 	// Derived from the tables, rebuilt by reindex, no part of the digest.
 	due        index                   // mapping / pending event, by the time of its next attempt; see dueIndex
@@ -64,6 +67,7 @@ func newCachesync(k *kernel) *cachesync {
 		formerKeys:      newTable[string, FormerKeys](k, "former_keys").large().optional().silent(),
 		fanOuts:         newTable[string, FanOut](k, "fan_outs").optional(),
 		batches:         newTable[string, RepeatBatch](k, "repeat_batches").large().optional(),
+		rules:           newTable[string, bool](k, "rules").optional().silent(),
 
 		due:        newIndex(),
 		pending:    map[string]int{},
@@ -115,6 +119,9 @@ type Mapping struct {
 	Captured string `cbor:"30,keyasint,omitempty" json:",omitempty"`
 
 	Spotted *Spotted `cbor:"31,keyasint,omitempty" json:",omitempty"`
+
+	// Misspelled is a key without an expiry that spells its row in a way that no change invalidates. It changes without a change of Index.
+	Misspelled string `cbor:"58,keyasint,omitempty" json:",omitempty"`
 
 	// Adopted means that this revision took over an application's keys as they were, so changes from before need no repair.
 	Adopted bool `cbor:"32,keyasint,omitempty" json:",omitempty"`
@@ -223,16 +230,16 @@ func (c PutMapping) apply(s *cachesync) Result {
 	if m.Creator = old.Creator; !known {
 		m.Creator = s.creator()
 	}
-	if old.Miss != nil && old.Miss.Orphans && old.Target == m.Target { // writing all rows anew does not remove keys without a row
+	if old.Miss.Damage().Has(DamageOrphans) && old.Target == m.Target { // writing all rows anew does not remove keys without a row
 		m.Miss = old.Miss
 	}
 	s.mappings.set(c.Name, m)
 	s.forgetDeletedParents(c.Name)
 	s.replaceFanOuts(c.Name, CauseFanOutsRevised.Cause()) // their keys number the parents of the former revision
 	if c.Succession != nil && c.Succession.OtherShards {
-		s.need(c.Name, CauseOtherShards.Cause(), false)
+		s.need(c.Name, CauseOtherShards.Cause().AsNeed())
 	}
-	s.carryBacklog(c.Name, c.backlog())
+	s.carryBacklog(c.Name, c.backlog(), old.Miss)
 	return Result{Mapping: &MappingResult{Name: m.Name, Revision: m.Revision}}
 }
 
@@ -251,11 +258,16 @@ type ObserveTable struct {
 	Miss    Cause  `cbor:"20,keyasint,omitempty"` // why a change was given up: see Miss
 	Origin  string `cbor:"21,keyasint,omitempty"` // see Mapping; empty: unchanged
 
-	// Overflow means that Need and Miss are for ordinary changes that were left out, among which may be deletions.
-	Overflow bool `cbor:"22,keyasint,omitempty" json:",omitempty"`
+	// These have what Need and Miss do to the cache. Set them with [ObserveTable.WithNeed] and [ObserveTable.WithMiss].
+	NeedDamage Damage `cbor:"35,keyasint,omitempty" json:",omitempty"`
+	MissDamage Damage `cbor:"36,keyasint,omitempty" json:",omitempty"`
+	oldObservationFlags
 
 	// Spotted replaces that of the mapping. One without a key removes it, and nil leaves it unchanged.
 	Spotted *Spotted `cbor:"23,keyasint,omitempty" json:",omitempty"`
+
+	// Misspelled replaces that of the mapping; nil leaves it unchanged.
+	Misspelled *string `cbor:"37,keyasint,omitempty" json:",omitempty"`
 
 	// Matched replaces that of the mapping; nil leaves it unchanged.
 	Matched *bool `cbor:"24,keyasint,omitempty" json:",omitempty"`
@@ -266,14 +278,10 @@ type ObserveTable struct {
 	// ResidueGone ends the Residue of the mapping.
 	ResidueGone bool `cbor:"26,keyasint,omitempty" json:",omitempty"`
 
-	// OnlyWrong means that Need is about keys that a comparison finds, so no key has to be removed unchecked. An earlier need stays.
-	OnlyWrong bool `cbor:"27,keyasint,omitempty" json:",omitempty"`
-
 	// Claim replaces that of the mapping; nil leaves it unchanged.
 	Claim *Claim `cbor:"28,keyasint,omitempty" json:",omitempty"`
 
 	Inactive  string `cbor:"29,keyasint,omitempty" json:",omitempty"` // see Mapping; it goes with Columns
-	KeepsRows bool   `cbor:"30,keyasint,omitempty" json:",omitempty"` // see Need
 	HadOutbox bool   `cbor:"31,keyasint,omitempty" json:",omitempty"` // see Mapping; false leaves it unchanged
 
 	// OldKeysLastMs is how much longer the keys of Mapping.OldKeysUntil can exist; 0 leaves that time unchanged.
@@ -283,6 +291,18 @@ type ObserveTable struct {
 
 	// Fill means that the reconciliation for Need also writes the keys that may be absent.
 	Fill bool `cbor:"34,keyasint,omitempty" json:",omitempty"`
+}
+
+// WithNeed returns the command with a reason for a reconciliation.
+func (c ObserveTable) WithNeed(h Harm) ObserveTable {
+	c.Need, c.NeedDamage = h.Cause, h.Damage
+	return c
+}
+
+// WithMiss returns the command with a change that was given up.
+func (c ObserveTable) WithMiss(h Harm) ObserveTable {
+	c.Miss, c.MissDamage = h.Cause, h.Damage
+	return c
 }
 
 func (ObserveTable) kind() Kind { return kindObserveTable }
@@ -312,7 +332,7 @@ func (c ObserveTable) apply(s *cachesync) Result {
 		}
 	}
 	if c.Misfits != nil && !slices.Equal(*c.Misfits, m.Misfits) {
-		s.withRowsKept(c.Mapping, c.KeepsRows, func() { m = s.judgeShards(m, *c.Misfits) })
+		m = s.judgeShards(m, c)
 	}
 	if c.Origin != "" {
 		m.Origin = c.Origin
@@ -328,6 +348,10 @@ func (c ObserveTable) apply(s *cachesync) Result {
 	}
 	if c.Spotted != nil {
 		m.Spotted = c.Spotted.clipped()
+		s.mappings.set(c.Mapping, m)
+	}
+	if c.Misspelled != nil {
+		m.Misspelled = text.Clip(*c.Misspelled, ErrorBytesMax)
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.Matched != nil && *c.Matched != m.Matched {
@@ -346,13 +370,11 @@ func (c ObserveTable) apply(s *cachesync) Result {
 		m.Residue = nil
 		s.mappings.set(c.Mapping, m)
 	}
-	if c.Miss != "" {
-		s.miss(c.Mapping, c.Miss, c.Overflow)
-	}
-	if c.OnlyWrong {
-		s.needComparison(c.Mapping, c.Need)
+	if s.JoinsCauses() {
+		s.miss(c.Mapping, c.missHarm())
+		s.need(c.Mapping, c.needHarm())
 	} else {
-		s.withRowsKept(c.Mapping, c.KeepsRows, func() { s.need(c.Mapping, c.Need, c.Overflow) })
+		c.applyOldCauses(s)
 	}
 	if c.Fill {
 		s.noteFill(c.Mapping)

@@ -31,8 +31,15 @@ type Backlog struct {
 	// Unreadable means that the keys cannot be translated. Need or a fill must then cover the rows that have changed.
 	Unreadable bool `cbor:"2,keyasint,omitempty" json:",omitempty"`
 
-	Need Cause `cbor:"3,keyasint,omitempty" json:",omitempty"` // why the new revision needs a reconciliation
-	Miss *Miss `cbor:"4,keyasint,omitempty" json:",omitempty"` // why the keys that it inherits are wrong; its Token is ignored
+	Need Cause          `cbor:"3,keyasint,omitempty" json:",omitempty"` // why the new revision needs a reconciliation
+	Miss *InheritedMiss `cbor:"4,keyasint,omitempty" json:",omitempty"`
+}
+
+// InheritedMiss says why the keys that a new revision inherits are wrong. With it, the revision also keeps the [Miss] of the former one.
+type InheritedMiss struct {
+	Cause   Cause  `cbor:"1,keyasint"`
+	Token   uint64 `cbor:"2,keyasint"`                             // old logs have it, and nothing reads it
+	Orphans bool   `cbor:"3,keyasint,omitempty" json:",omitempty"` // keys of deleted rows may be among them
 }
 
 func (c PutMapping) backlog() Backlog {
@@ -48,7 +55,7 @@ func (b Backlog) IsZero() bool {
 }
 
 // carryBacklog applies a [Backlog] to a mapping that has just got its new revision.
-func (s *cachesync) carryBacklog(mapping string, b Backlog) {
+func (s *cachesync) carryBacklog(mapping string, b Backlog, former *Miss) {
 	switch {
 	case b.Unreadable: // its events stay, because a misread event does no harm and some may still be right
 		s.dropDeadLettersOf(mapping)
@@ -61,10 +68,17 @@ func (s *cachesync) carryBacklog(mapping string, b Backlog) {
 		s.translateBatches(mapping, b)
 		s.translatePrepared(mapping, b)
 	}
-	if b.Miss != nil {
-		s.miss(mapping, b.Miss.Cause, b.Miss.Orphans)
+
+	switch {
+	case b.Miss == nil:
+	case s.JoinsCauses():
+		inherited := missHarmOf(b.Miss.Cause, b.Miss.Orphans)
+		inherited.Damage |= former.Damage()
+		s.miss(mapping, inherited)
+	default:
+		s.oldMiss(mapping, b.Miss.Cause, b.Miss.Orphans)
 	}
-	s.need(mapping, b.Need, true)
+	s.need(mapping, b.Need.Does(OfDeletions)) // the backlog had only ordinary changes
 }
 
 // translate returns the name of a row under the new revision, whose key may be [UnknownRow].

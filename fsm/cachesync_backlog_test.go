@@ -55,7 +55,7 @@ func TestBacklog_KeepsItsMeaningOrIsReplaced(t *testing.T) {
 
 		events + `prepared []; need other keys`: {Unreadable: true, Need: "other keys"},
 
-		events + `repeat ["a","2"]; repeat ["b","2"]; dead ["a","3"]; prepared ["a","4"]; miss wrong`: {Miss: &Miss{Cause: "wrong"}},
+		events + `repeat ["a","2"]; repeat ["b","2"]; dead ["a","3"]; prepared ["a","4"]; miss wrong`: {Miss: &InheritedMiss{Cause: "wrong"}},
 	} {
 		s, do := withBacklog(t)
 		m, _ := s.Mapping("m")

@@ -14,7 +14,7 @@ type PutCache struct {
 	HasOldKeys    bool `cbor:"9,keyasint,omitempty" json:",omitempty"` // see Mapping.OldKeysUntil
 }
 
-// FillOptions has the pace, the cap and the scope of a cache's fill.
+// FillOptions has the pace, the cap and the scope of a cache's fill. A [Need] has the scope in its damage.
 type FillOptions struct {
 	RowBytes uint64 `cbor:"1,keyasint,omitempty" json:",omitempty"` // memory that a row is expected to take in Redis; 0: unknown
 	Capped   bool   `cbor:"2,keyasint,omitempty" json:",omitempty"` // existing keys may be another program's, so many repairs need approval
@@ -37,7 +37,7 @@ func (c PutCache) apply(s *cachesync) Result {
 		return refuse(CodeInvalid, "excluded columns out of bounds")
 	}
 
-	old, _ := s.mappings.get(c.Mapping.Name)
+	old, existed := s.mappings.get(c.Mapping.Name)
 	r := c.Mapping.apply(s)
 	if r.Refused() {
 		return r
@@ -73,22 +73,41 @@ func (c PutCache) apply(s *cachesync) Result {
 		c.Schedule.apply(s) // it cannot be refused any more
 	}
 
-	if c.Fill {
-		need := Need{Mapping: c.Mapping.Name, Cause: CauseFill.Cause(), Since: s.counters.Now, Index: s.nextRevision(), FillOptions: c.Options}
-		need.Fill = need.Index
-		if by := c.Mapping.Succession; by != nil {
-			need.Routine = by.Orphans && !by.Shared // Quiesce has left them itself
-		}
-		if old, _ := s.needs.get(need.Mapping); old.FillOptions.Unchecked {
-			need.FillOptions.Unchecked = true
-		}
-		if old, needed := s.needs.get(need.Mapping); needed && !old.FillOptions.RowsOnly { // its cause still counts
-			need.Cause, need.FillOptions.RowsOnly = old.Cause, false
-			need.Routine = (need.Routine && old.Routine) || old.Dropped
-			need.Dropped = old.Dropped
-			need.KeepsRows = old.KeepsRows && c.Options.RowsOnly
-		}
-		s.needs.set(need.Mapping, need)
+	switch {
+	case c.Fill && s.JoinsCauses():
+		c.requestFill(s, existed)
+	case c.Fill:
+		c.requestOldFill(s)
 	}
 	return r
+}
+
+// requestFill makes the cache need a fill with the options of the command.
+func (c PutCache) requestFill(s *cachesync, existed bool) {
+	fill := CauseFill.Cause().AsNeed()
+	if c.Options.Unchecked {
+		fill.Damage |= DamageUnreadable
+	}
+	if !c.Options.RowsOnly {
+		fill.Damage |= DamageUnreadable | DamageOrphans | DamageRowsGone | c.originOfOrphans(existed)
+	}
+	s.need(c.Mapping.Name, fill)
+
+	need, _ := s.needs.get(c.Mapping.Name)
+	need.Since, need.Index = s.counters.Now, s.nextRevision()
+	need.Fill = need.Index
+	need.FillOptions = FillOptions{RowBytes: c.Options.RowBytes, Capped: c.Options.Capped}
+	s.needs.set(need.Mapping, need)
+}
+
+// originOfOrphans returns what is known about the keys without a row that a fill may find.
+func (c PutCache) originOfOrphans(existed bool) Damage {
+	by := c.Mapping.Succession
+	switch {
+	case by != nil && by.Orphans && !by.Shared: // Quiesce has left them itself
+		return DamageProven
+	case existed:
+		return DamageUnproven
+	}
+	return DamageUnproven | DamageOlderKeys
 }

@@ -19,11 +19,8 @@ type CapturedTable struct {
 	Captured string `cbor:"3,keyasint,omitempty"` // see Mapping; empty: unchanged
 	Need     Cause  `cbor:"4,keyasint,omitempty"` // why the log does not say which rows have changed
 
-	// The type Need explains these fields.
-	Routine   bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
-	Dropped   bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
-	Surplus   bool `cbor:"7,keyasint,omitempty" json:",omitempty"`
-	KeepsRows bool `cbor:"8,keyasint,omitempty" json:",omitempty"`
+	Damage Damage `cbor:"10,keyasint,omitempty" json:",omitempty"` // what Need does to the cache
+	oldCaptureFlags
 
 	DeletedParents string `cbor:"9,keyasint,omitempty" json:",omitempty"` // further lines for those of the Need
 }
@@ -87,15 +84,10 @@ func (c CaptureChanges) apply(s *cachesync) Result {
 		if m, _ := s.mappings.get(t.Mapping); t.Captured != "" && t.Captured != m.CapturedAt(c.Read.Source) {
 			s.setCaptured(m, c.Read.Source, t.Captured)
 		}
-		s.withRowsKept(t.Mapping, t.KeepsRows, func() {
-			if t.Surplus {
-				s.needForSurplus(t.Mapping, t.Need)
-			} else {
-				s.need(t.Mapping, t.Need, t.Routine)
-			}
-		})
-		if t.Dropped {
-			s.noteDropped(t.Mapping)
+		if s.JoinsCauses() {
+			s.need(t.Mapping, t.harm())
+		} else {
+			t.applyOldCause(s)
 		}
 		s.noteDeletedParents(t.Mapping, t.DeletedParents)
 	}

@@ -1,14 +1,13 @@
 package fsm
 
-// Cause is why a cache needs a reconciliation or has a gap, in the form in which the state stores it. Code branches only on
-// [Cause.Code], and package explain has the words for people.
+// Cause is why a cache needs a reconciliation or has a gap, in the form in which the state stores it. Package explain has the words
+// for people. Decisions read the [Damage] of a cause instead.
 type Cause string
 
 // CauseCode names a kind of cause. The API shows these codes, so they must not change.
 type CauseCode string
 
-// CauseDescribed is the code of a cause on which no decision depends. Its detail is a sentence of the watcher that has seen it, such as
-// the name of a statement in the binary log.
+// CauseDescribed is the code of a cause that its watcher words itself, such as a statement in the binary log. Its detail is that sentence.
 const CauseDescribed CauseCode = "described"
 
 // The causes that concern Redis.

@@ -28,16 +28,6 @@ type Unchecked struct {
 	Keys uint64 `cbor:"2,keyasint,omitempty"` // a key that several rows share counts once
 }
 
-// Miss means that a change was given up, so a key of the mapping may be wrong or absent. The next reconciliation of the
-// whole table that leaves no difference ends it.
-type Miss struct {
-	Cause Cause  `cbor:"1,keyasint"`
-	Token uint64 `cbor:"2,keyasint"` // reconciliations with a higher id began later
-
-	// Orphans means that deletions may be among the changes, so that only a reconciliation that looks for orphan keys ends it.
-	Orphans bool `cbor:"3,keyasint,omitempty" json:",omitempty"`
-}
-
 // Spotted is an example of the keys that a spot check has found to differ, and that nobody repairs. The next reconciliation
 // of the whole table ends it.
 type Spotted struct {
@@ -75,7 +65,7 @@ func (s *cachesync) keepComparison(end FinishReconciliation) {
 	if !p.Orphans && m.Compared != nil {
 		c.OrphansLeft, c.OrphansUnseen = m.Compared.OrphansLeft, m.Compared.OrphansUnseen
 	}
-	mayHaveOrphans := p.Cause != "" || (m.Miss != nil && m.Miss.Orphans)
+	mayHaveOrphans := p.IsAutomatic() || m.Miss.Damage().Has(DamageOrphans)
 	if blind && mayHaveOrphans {
 		c.OrphansUnseen = true
 	}
@@ -89,8 +79,11 @@ func (s *cachesync) keepComparison(end FinishReconciliation) {
 	if p.Mode == ReconciliationInvalidate {
 		m.OldKeysUntil = 0
 	}
-	if m.Miss != nil && m.Miss.Token < p.ID && p.vouches() && (p.Orphans || blind || !m.Miss.Orphans) {
-		m.Miss = nil
+	if p.Mode == ReconciliationInvalidate && p.Orphans {
+		m.Misspelled = ""
+	}
+	if p.vouches() && (p.Orphans || blind || !m.Miss.Damage().Has(DamageOrphans)) {
+		m.Miss = m.Miss.after(p)
 	}
 	s.mappings.set(m.Name, m)
 }
@@ -100,13 +93,4 @@ func (s *cachesync) isOnlyRecord(p Reconciliation) bool {
 	m, _ := s.mappings.get(p.Mapping)
 	superseded := p.Revision != m.Revision || (m.Compared != nil && m.Compared.Reconciliation >= p.ID)
 	return p.Divergent() > 0 && !p.Recheck && !superseded
-}
-
-func (s *cachesync) miss(mapping string, cause Cause, orphans bool) {
-	m, known := s.mappings.get(mapping)
-	miss := Miss{Cause: cause, Token: s.counters.Token, Orphans: orphans || (m.Miss != nil && m.Miss.Orphans)}
-	if known && (m.Miss == nil || *m.Miss != miss) {
-		m.Miss = &miss
-		s.mappings.set(mapping, m)
-	}
 }

@@ -88,7 +88,7 @@ func (s *cachesync) advanceFanOut(mapping string, page FanOutPage) {
 func (s *cachesync) noteParent(parent RowRef) {
 	f, exists := s.fanOuts.get(parent.key())
 	if !exists && s.FanOutRoom() <= 0 {
-		s.need(parent.Mapping, CauseFanOutsFull.Cause(), true)
+		s.need(parent.Mapping, CauseFanOutsFull.Cause().AsNeed())
 		return
 	}
 	token := s.nextToken()
@@ -102,7 +102,7 @@ func (s *cachesync) noteParent(parent RowRef) {
 // replaceFanOuts deletes a mapping's fan-outs. If it had any, it marks the mapping for a reconciliation.
 func (s *cachesync) replaceFanOuts(mapping string, cause Cause) {
 	if s.dropFanOutsOf(mapping) {
-		s.need(mapping, cause, true)
+		s.need(mapping, cause.AsNeed())
 	}
 }
 

@@ -1,6 +1,9 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // ServerKind distinguishes sources from targets.
 type ServerKind string
@@ -21,72 +24,50 @@ type Server struct {
 }
 
 // Need marks a mapping whose cache may be stale until a reconciliation of the whole table has ended.
+//
+// These invariants hold once the state joins causes:
+//
+//	N1 Its damage is the union of that of all its causes. It never shrinks, and ends only with the need.
+//	N2 Reconciliation is 0, or began after its latest cause. Only that reconciliation settles it.
+//	N3 Shards is empty if any cause has concerned the whole cache, and otherwise has the shard of each cause.
+//	N4 Cause is one of its causes, and is only shown.
+//	N5 It has none of the flags of earlier releases beside Joined.
 type Need struct {
 	Mapping        string `cbor:"1,keyasint"`
 	Cause          Cause  `cbor:"2,keyasint"`
-	Since          uint64 `cbor:"3,keyasint"`           // cluster time
+	Since          uint64 `cbor:"3,keyasint"`           // cluster time at which it last asked for more than was under way
 	Reconciliation uint64 `cbor:"4,keyasint,omitempty"` // the one that was begun for this need
 	Index          uint64 `cbor:"5,keyasint"`
-
-	// Routine means that every cause is an ordinary write, such as a cascade. The keys of the rows that these have deleted
-	// are removed without a person's approval.
-	Routine bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
 
 	// Fill is the revision at which somebody asked for the cache to be filled, or 0. Such a reconciliation begins only
 	// when the table's changes arrive, and also writes keys that may be absent.
 	Fill        uint64      `cbor:"7,keyasint,omitempty" json:",omitempty"`
 	FillOptions FillOptions `cbor:"8,keyasint,omitempty" json:",omitzero"`
 
-	// These cluster times are only set for a mapping whose keys readers fill. Its last reconciliation has to begin after the
-	// transactions that were open at the latest cause.
-	Latest uint64 `cbor:"9,keyasint,omitempty" json:",omitempty"`  // of a cause that came after Since
-	Early  uint64 `cbor:"10,keyasint,omitempty" json:",omitempty"` // of the last reconciliation that could not wait for them
+	// If readers fill the keys, the last reconciliation has to begin after the transactions that were open at the latest cause.
+	Latest uint64 `cbor:"9,keyasint,omitempty" json:",omitempty"`  // cluster time of a cause that came after Since
+	Early  uint64 `cbor:"10,keyasint,omitempty" json:",omitempty"` // that of the last reconciliation that could not wait for them
 
-	// Shards has the ids of the only shards whose rows may differ, or is empty. OnlyNewShards means that these have only
-	// appeared, so that no key has lost its row.
-	Shards        string `cbor:"11,keyasint,omitempty" json:",omitempty"`
-	OnlyNewShards bool   `cbor:"12,keyasint,omitempty" json:",omitempty"`
-
-	// Dropped means that the whole database was dropped. Its former rows are certainly gone, so the need stays Routine through
-	// the migrations that build it again.
-	Dropped bool `cbor:"13,keyasint,omitempty" json:",omitempty"`
-
-	// Surplus means that no change was missed. The values may only have a column that their table no longer has.
-	Surplus bool `cbor:"14,keyasint,omitempty" json:",omitempty"`
-
-	// KeepsRows means that values may have changed, but that no cause has removed a row or given it other keys.
-	KeepsRows bool `cbor:"15,keyasint,omitempty" json:",omitempty"`
+	// Shards has the ids of the only shards whose rows may differ, or is empty.
+	Shards string `cbor:"11,keyasint,omitempty" json:",omitempty"`
 
 	// DeletedParents has a line for each parent row whose deletion has cascaded to unknown rows. Package orphan has the format.
 	DeletedParents string `cbor:"16,keyasint,omitempty" json:",omitempty"`
+
+	Joined Damage `cbor:"17,keyasint,omitempty" json:",omitempty"` // read it with [Need.Damage]
+	oldNeedFlags
 }
 
-// LostNoRow reports whether the causes of the need cannot have left a key without its row.
-func (n Need) LostNoRow() bool {
-	return n.KeepsRows || n.Surplus || n.OnlyNewShards || n.FillOptions.RowsOnly
-}
-
-// withRowsKept adds a cause to the need of a mapping. The need has KeepsRows only if that is true of this cause and of all earlier ones.
-func (s *cachesync) withRowsKept(mapping string, keepsRows bool, addCause func()) {
-	old, wasNeeded := s.needs.get(mapping)
-	addCause()
-
-	next, isNeeded := s.needs.get(mapping)
-	if keepsRows && isNeeded && (!wasNeeded || old.LostNoRow()) {
-		next.KeepsRows = true
-		s.needs.set(mapping, next)
-	} else if keepsRows && isNeeded && old.Cause.Code() == CauseReactivated {
-		next.Cause = old.Cause
-		s.needs.set(mapping, next)
+// Damage returns what may be wrong with the keys. It is empty for the zero value.
+func (n Need) Damage() Damage {
+	if n.Joined != 0 {
+		return n.Joined
 	}
+	return n.oldDamage()
 }
 
-// withFillOf returns a need for a new cause that keeps the request for a fill, if the former need had one.
-func (n Need) withFillOf(former Need) Need {
-	n.Fill, n.FillOptions = former.Fill, former.FillOptions
-	n.FillOptions.RowsOnly = false
-	return n
-}
+// IsForNewShards reports whether all that has happened is that some shards have appeared.
+func (n Need) IsForNewShards() bool { return n.Shards != "" && n.Damage() == OfNewShard }
 
 func serverKey(kind ServerKind, name string) string { return string(kind) + "\x00" + name }
 
@@ -128,61 +109,66 @@ func (c ObserveServer) apply(s *cachesync) Result {
 		return true
 	})
 	for _, name := range struck {
-		old, _ := s.needs.get(name)
-		s.needs.set(name, Need{Mapping: name, Cause: c.Cause, Since: s.counters.Now, Index: s.nextRevision()}.withFillOf(old))
+		if s.JoinsCauses() {
+			s.need(name, c.Cause.AsNeed().Add(c.Cause.Does(OfOtherServer)))
+		} else {
+			s.oldServerNeed(name, c.Cause)
+		}
 	}
 	return Result{}
 }
 
-// need marks a mapping for reconciliation, if there is a cause. If no reconciliation has begun yet, the one that is needed
-// already will cover this cause, too. A cause that is not routine stays until the need is settled.
-func (s *cachesync) need(mapping string, cause Cause, routine bool) {
-	old, needed := s.needs.get(mapping)
-	next := Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Routine: routine || old.Dropped, Dropped: old.Dropped}.withFillOf(old)
-	next.DeletedParents = old.DeletedParents
-	needed = needed && !old.Surplus // any other cause is more urgent
-	if cause.Code() == CauseReactivated && old.LostNoRow() {
-		needed = false
-	}
-	if needed && !old.Routine && routine {
-		next.Cause, next.Routine = old.Cause, false
-	}
-	covered := needed && old.Reconciliation == 0 && old.Routine == next.Routine && !old.FillOptions.RowsOnly && old.Shards == ""
-	switch m, _ := s.mappings.get(mapping); {
-	case cause == "":
-	case !covered:
-		next.Index = s.nextRevision()
-		s.needs.set(mapping, next)
-	case m.Matched || m.Adopted || cause.Code() == CauseRepeatsFull || old.KeepsRows: // no earlier release has any of these
-		old.Latest = s.counters.Now
-		old.KeepsRows = false
-		s.needs.set(mapping, old)
+// need adds a cause that concerns the whole cache to the need of a mapping.
+func (s *cachesync) need(mapping string, added Harm) {
+	if s.JoinsCauses() {
+		s.needIn(mapping, "", added)
+	} else {
+		s.oldNeed(mapping, added.Cause, added.Damage.IsRoutine())
 	}
 }
 
-// needComparison marks a mapping for a reconciliation that removes no key unchecked. Any later cause replaces that need.
-func (s *cachesync) needComparison(mapping string, cause Cause) {
-	if _, needed := s.needs.get(mapping); !needed && cause != "" {
-		s.needs.set(mapping, Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Index: s.nextRevision(), FillOptions: FillOptions{RowsOnly: true}})
-	}
-}
-
-// needForSurplus marks a mapping for a reconciliation that removes values with a dropped column. See [Need].Surplus.
-func (s *cachesync) needForSurplus(mapping string, cause Cause) {
-	old, needed := s.needs.get(mapping)
-	if needed && !old.Surplus {
-		s.need(mapping, cause, true)
+// needIn adds a cause that concerns the shard with an id, or with "" the whole cache. It does nothing without a cause.
+func (s *cachesync) needIn(mapping, shard string, added Harm) {
+	if added.Cause == "" {
 		return
 	}
-	s.needs.set(mapping, Need{Mapping: mapping, Cause: cause, Since: s.counters.Now, Index: s.nextRevision(), Surplus: true})
+	old, wasNeeded := s.needs.get(mapping)
+	present := Harm{Cause: old.Cause, Damage: old.Damage()}
+
+	// A repair that has begun may have passed the keys that this cause concerns. So another one follows, which is for this cause.
+	hasBegun := old.Reconciliation != 0
+	both := present.Add(added)
+	if hasBegun {
+		both = added.Add(present)
+	}
+
+	n := Need{Mapping: mapping, Cause: both.Cause, Joined: both.Damage, Fill: old.Fill, DeletedParents: old.DeletedParents,
+		FillOptions: FillOptions{RowBytes: old.FillOptions.RowBytes, Capped: old.FillOptions.Capped}}
+	if !wasNeeded || old.Shards != "" {
+		n.Shards = withShard(old.Shards, shard)
+	}
+
+	// A cause that the coming repair covers must not restart its waits, or frequent ones could put it off for good.
+	isCovered := wasNeeded && !hasBegun && both.Damage == present.Damage && n.Shards == old.Shards
+	if isCovered {
+		n.Since, n.Index, n.Early = old.Since, old.Index, old.Early
+		n.Latest = s.counters.Now
+	} else {
+		n.Since, n.Index = s.counters.Now, s.nextRevision()
+	}
+	s.needs.set(mapping, n)
 }
 
-func (s *cachesync) noteDropped(mapping string) {
-	if need, needed := s.needs.get(mapping); needed {
-		need.Dropped = true
-		need.Routine = true
-		s.needs.set(mapping, need)
+// withShard adds an id to [Need].Shards. It returns "", which stands for the whole cache, without an id or with too many.
+func withShard(shards, id string) string {
+	ids := append(splitShards(shards), id)
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+
+	if id == "" || len(ids) > NeedShardsMax {
+		return ""
 	}
+	return strings.Join(ids, shardSeparator)
 }
 
 // noteFill makes the needed reconciliation of a mapping a fill.

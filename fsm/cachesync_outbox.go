@@ -462,7 +462,7 @@ func (c DiscardEvents) apply(s *cachesync) Result {
 		if s.exhume(ref) {
 			r.Settled++
 			if c.Miss {
-				s.miss(ref.Mapping, CauseDiscarded.Cause(), false)
+				s.miss(ref.Mapping, CauseDiscarded.Cause().AsMiss())
 			}
 		}
 	}

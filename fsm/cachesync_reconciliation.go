@@ -100,18 +100,34 @@ type Reconciliation struct {
 	Cause       Cause                `cbor:"32,keyasint,omitempty"` // why the mapping needed it, if the cluster began it
 	// NotComparable has at most NotComparableMax reasons.
 	NotComparable []NotComparable `cbor:"34,keyasint,omitempty"`
-	Routine       bool            `cbor:"35,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
 	Unchecked     Unchecked       `cbor:"36,keyasint,omitempty" json:",omitzero"`
 	Shards        string          `cbor:"37,keyasint,omitempty" json:",omitempty"` // as the Need that it was begun for
 	Decided       OrphanCounts    `cbor:"38,keyasint,omitempty" json:",omitzero"`
 	Recheck       bool            `cbor:"39,keyasint,omitempty" json:",omitempty"` // see StartReconciliation
 	Listed        []byte          `cbor:"40,keyasint,omitempty" json:",omitempty"` // of its last AskForApproval, until it ends
 
+	Joined Damage `cbor:"41,keyasint,omitempty" json:",omitempty"` // read it with [Reconciliation.Damage]
+	oldReconciliationFlags
+
 	Creator uint64 `cbor:"60,keyasint,omitempty" json:",omitempty"` // the access token whose share it counts towards
 }
 
 // IsAutomatic reports whether the leader has begun the reconciliation for a need.
 func (p Reconciliation) IsAutomatic() bool { return p.Cause != "" }
+
+// Damage returns that of the need for which the leader has begun the reconciliation. It is empty for any other.
+func (p Reconciliation) Damage() Damage {
+	if p.Joined != 0 {
+		return p.Joined
+	}
+	return p.oldDamage()
+}
+
+// LeadersApproval is the limit with which the leader approves its own question about keys without a row. A person's limit is lower.
+const LeadersApproval = TokenMax
+
+// IsApprovedByLeader reports whether the reconciliation deletes Quiesce's own values of deleted rows, and no other key without a row.
+func (p Reconciliation) IsApprovedByLeader() bool { return p.Removals == LeadersApproval }
 
 // IsScheduled reports whether a schedule has begun the reconciliation.
 func (p Reconciliation) IsScheduled() bool { return p.Slot != 0 }

@@ -83,8 +83,8 @@ func (c StartReconciliation) apply(s *cachesync) Result {
 	p := Reconciliation{ID: s.nextToken(), Mapping: c.Mapping, Revision: m.Revision, ReconciliationOptions: options, State: ReconciliationRunning, StartedAt: s.counters.Now, Slot: c.Slot,
 		Index: s.nextRevision(), Creator: s.creator(), Recheck: c.Recheck}
 	if c.Need {
-		p.Cause, p.Routine = need.Cause, need.Routine
-		p.Shards = need.Shards
+		p.Cause, p.Shards = need.Cause, need.Shards
+		p.Joined, p.Routine = need.Joined, need.Routine
 		need.Reconciliation, need.Index = p.ID, p.Index
 		if c.Early {
 			need.Reconciliation, need.Early = 0, s.counters.Now
@@ -377,7 +377,7 @@ func (c ApproveReconciliation) apply(s *cachesync) Result {
 	switch {
 	case !ok:
 		return refuse(CodeReconciliationNotFound, "no such reconciliation")
-	case c.MayBeLate && p.Routine && (p.State == ReconciliationRunning || p.State == ReconciliationDone):
+	case c.MayBeLate && p.Damage().IsRoutine() && (p.State == ReconciliationRunning || p.State == ReconciliationDone):
 		return Result{Reconciliation: &ReconciliationResult{ID: p.ID, State: p.State}}
 	case p.State != ReconciliationAwaitingApproval:
 		return refuse(CodeNoApprovalNeeded, "the reconciliation does not await approval")

@@ -107,7 +107,10 @@ func (c EndRemoval) apply(s *State) Result {
 	m.Removal = &Removal{Cleanup: c.Cleanup, Failure: text.Clip(failure, ErrorBytesMax), FailedAt: s.counters.Now}
 	s.mappings.set(m.Name, m)
 
-	if c.Refill {
+	switch {
+	case c.Refill && s.JoinsCauses():
+		s.need(m.Name, CauseRemovalAbandoned.Cause().AsNeed())
+	case c.Refill:
 		s.needComparison(m.Name, CauseRemovalAbandoned.Cause())
 	}
 	return Result{}

@@ -82,7 +82,7 @@ func (s *cachesync) repeatSingly(row RowRef, at uint64) {
 		s.dropRepeat(old)
 	}
 	if s.repeatSlots+slotsOf(row) > s.capacity.pending/4 {
-		s.need(row.Mapping, CauseRepeatsFull.Cause(), true)
+		s.need(row.Mapping, CauseRepeatsFull.Cause().AsNeed())
 		return
 	}
 	s.putRepeat(Repeat{Mapping: row.Mapping, PK: row.PK, At: max(at, old.At)})

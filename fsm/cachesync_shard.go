@@ -93,10 +93,9 @@ type ShardChange struct {
 	Shard Shard `cbor:"1,keyasint"`
 	Gone  bool  `cbor:"2,keyasint,omitempty"`
 
-	Need    Cause `cbor:"3,keyasint,omitempty"` // why the binary log does not say which of its rows have changed
-	Routine bool  `cbor:"4,keyasint,omitempty"` // see Need
-
-	KeepsRows bool `cbor:"5,keyasint,omitempty" json:",omitempty"` // see Need
+	Need   Cause  `cbor:"3,keyasint,omitempty"`                   // why the binary log does not say which of its rows have changed
+	Damage Damage `cbor:"6,keyasint,omitempty" json:",omitempty"` // what Need does to the cache, unless the shard is new
+	oldShardFlags
 }
 
 // ObserveShards logs changes of a mapping's shards. The reader of a binary log proposes it before the events of a new shard, so
@@ -170,11 +169,18 @@ func (s *cachesync) changeShard(m *Mapping, change ShardChange) {
 		m.ShardCount++
 	}
 	isNew := !existed && !change.Gone
-	s.withRowsKept(m.Name, change.KeepsRows, func() { s.needShard(m.Name, change.Shard, change.Need, change.Routine || isNew, isNew) })
+	switch {
+	case !s.JoinsCauses():
+		change.applyOldCause(s, m.Name, isNew)
+	case isNew:
+		s.needShard(m.Name, change.Shard, change.Need.Does(OfNewShard))
+	default:
+		s.needShard(m.Name, change.Shard, change.harm())
+	}
 
 	wasLeftOut := existed && m.WhyMisfit(old) != ""
 	if wasLeftOut && !change.Gone && change.Need == "" && m.WhyMisfit(change.Shard) == "" {
-		s.needShard(m.Name, change.Shard, CauseShardFits.Cause(), false, false)
+		s.needShard(m.Name, change.Shard, CauseShardFits.Cause().AsNeed())
 	}
 }
 
@@ -185,7 +191,7 @@ func (s *cachesync) spellShard(mapping string, spelled Shard) {
 	}
 	x.Spelling = spelled.Spelling
 	s.shards.set(shardKey(mapping, x.ID()), x)
-	s.needShard(mapping, x, CauseShardSpelling.Cause(), true, false)
+	s.needShard(mapping, x, CauseShardSpelling.Cause().AsNeed())
 }
 
 // acceptShards notes that somebody has seen all shards of a mapping in its plan.
@@ -207,15 +213,30 @@ func misfitsInBounds(all []Misfit) bool {
 }
 
 // judgeShards replaces the misfits of a mapping.
-func (s *cachesync) judgeShards(before Mapping, misfits []Misfit) Mapping {
+func (s *cachesync) judgeShards(before Mapping, found ObserveTable) Mapping {
 	m := before
-	m.Misfits = append([]Misfit(nil), misfits...) // nil if it is empty, as after a snapshot
+	m.Misfits = append([]Misfit(nil), *found.Misfits...) // nil if it is empty, as after a snapshot
 	m.ShardsIndex = s.nextRevision()
 	s.mappings.set(m.Name, m)
-	for _, x := range s.Shards(m.Name) {
-		if before.WhyMisfit(x) != "" && m.WhyMisfit(x) == "" {
-			s.needShard(m.Name, x, CauseShardFits.Cause(), false, false)
+
+	// If the same migration has kept all rows and their keys, the shards that it makes fit again have kept theirs too.
+	fits := CauseShardFits.Cause().AsNeed()
+	keepsRows := found.needHarm().Damage.Has(DamageValues)
+	if keepsRows {
+		fits.Damage = OfMigration
+	}
+
+	needAll := func() {
+		for _, x := range s.Shards(m.Name) {
+			if before.WhyMisfit(x) != "" && m.WhyMisfit(x) == "" {
+				s.needShard(m.Name, x, fits)
+			}
 		}
+	}
+	if s.JoinsCauses() {
+		needAll()
+	} else {
+		s.withRowsKept(m.Name, found.withOldFlags().KeepsRows, needAll)
 	}
 	return m
 }
@@ -240,25 +261,13 @@ func (s *cachesync) setCaptured(m Mapping, source, identity string) {
 // shardSeparator stands between the ids in [Need].Shards. No name in MySQL has it.
 const shardSeparator = "\x00"
 
-// needShard is need for a cause that concerns one shard. If the shard is new, none of the mapping's rows can have gone.
-func (s *cachesync) needShard(mapping string, x Shard, cause Cause, routine, isNew bool) {
-	if cause == "" {
-		return
+// needShard adds a cause that concerns one shard to the need of a mapping.
+func (s *cachesync) needShard(mapping string, x Shard, added Harm) {
+	if s.JoinsCauses() {
+		s.needIn(mapping, x.ID(), added)
+	} else {
+		s.oldShardNeed(mapping, x, added.Cause, added.Damage.IsRoutine(), false)
 	}
-	old, needed := s.needs.get(mapping)
-	s.need(mapping, cause, routine)
-	ids := splitShards(old.Shards)
-	if !slices.Contains(ids, x.ID()) {
-		ids = append(ids, x.ID())
-	}
-	neededWhole := needed && old.Shards == ""
-	if neededWhole || len(ids) > NeedShardsMax {
-		return
-	}
-	next, _ := s.needs.get(mapping)
-	next.Shards = strings.Join(ids, shardSeparator)
-	next.OnlyNewShards = isNew && (!needed || old.OnlyNewShards)
-	s.needs.set(mapping, next)
 }
 
 func splitShards(ids string) []string {

@@ -102,6 +102,7 @@ const (
 	kindBeginRemoval
 	kindEndRemoval
 	kindNoteCrashLoop
+	kindJoinCauses
 )
 
 type kindInfo struct {
@@ -195,6 +196,7 @@ var kinds = [256]kindInfo{
 	kindPauseReconciliation:      {"PauseReconciliation", decodeAs[PauseReconciliation]},
 	kindResumeReconciliation:     {"ResumeReconciliation", decodeAs[ResumeReconciliation]},
 	kindPutSchedule:              {"PutSchedule", decodeAs[PutSchedule]},
+	kindJoinCauses:               {"JoinCauses", decodeAs[JoinCauses]},
 	kindDeleteSchedule:           {"DeleteSchedule", decodeAs[DeleteSchedule]},
 
 	kindAcceptInstances: {"AcceptInstances", decodeAs[AcceptInstances]},

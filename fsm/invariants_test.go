@@ -8,7 +8,7 @@ import (
 
 // check verifies the invariants of doc.go that hold between entries. It reads the whole state, so only tests use it.
 func (s *State) check() error {
-	for _, c := range []func(*State) error{checkLocks, checkTickets, checkInstances, checkServices, checkRollouts, checkCleanups, checkOutbox, checkStored} {
+	for _, c := range []func(*State) error{checkLocks, checkTickets, checkInstances, checkServices, checkRollouts, checkCleanups, checkOutbox, checkNeeds, checkStored} {
 		if err := c(s); err != nil {
 			return err
 		}
@@ -20,6 +20,27 @@ func (s *State) check() error {
 		return err
 	}
 	return checkDerived(s)
+}
+
+// checkNeeds checks the invariants of [Need] and [Miss] that one state can show.
+func checkNeeds(s *State) (err error) {
+	s.Needs(func(n Need) bool {
+		hasOldFlags := n.oldNeedFlags != oldNeedFlags{} || n.FillOptions.RowsOnly || n.FillOptions.Unchecked
+		switch {
+		case n.Damage() == 0 || n.Cause == "":
+			err = fmt.Errorf("N1: the need of %q has no damage or no cause: %+v", n.Mapping, n)
+		case n.Joined != 0 && (hasOldFlags || !s.JoinsCauses()):
+			err = fmt.Errorf("N5: the need of %q mixes both rules: %+v", n.Mapping, n)
+		}
+		return err == nil
+	})
+	s.Mappings("", func(m Mapping) bool {
+		if m.Miss != nil && (m.Miss.Damage() == 0 || m.Miss.Recent&^m.Miss.Joined != 0) {
+			err = fmt.Errorf("the miss of %q has no damage, or more recent damage than any: %+v", m.Name, *m.Miss)
+		}
+		return err == nil
+	})
+	return err
 }
 
 // derivedEvery is the number of revisions from one call of checkDerived, which rebuilds all indexes, to the next.

@@ -1,5 +1,7 @@
 package fsm
 
+import "slices"
+
 const (
 	// Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields of rows.
 	// A node stops at what it does not know, so the leader logs an op only when the cluster uses the level of that op, which takes
@@ -54,3 +56,38 @@ func levelIf(isSet bool) int {
 func (c PutCache) level() int { return c.Mapping.level() }
 
 func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin) }
+
+func (JoinCauses) level() int { return Level }
+
+func (c ObserveTable) level() int {
+	return levelIf(c.NeedDamage|c.MissDamage != 0 || c.Misspelled != nil)
+}
+
+func (c ObserveTable) reduced() Command {
+	c.Misspelled = nil
+	return c.withOldFlags()
+}
+
+func (c CaptureChanges) level() int {
+	return levelIf(slices.ContainsFunc(c.Tables, func(t CapturedTable) bool { return t.Damage != 0 }))
+}
+
+func (c CaptureChanges) reduced() Command {
+	c.Tables = slices.Clone(c.Tables)
+	for i, t := range c.Tables {
+		c.Tables[i] = t.withOldFlags()
+	}
+	return c
+}
+
+func (c ObserveShards) level() int {
+	return levelIf(slices.ContainsFunc(c.Changes, func(change ShardChange) bool { return change.Damage != 0 }))
+}
+
+func (c ObserveShards) reduced() Command {
+	c.Changes = slices.Clone(c.Changes)
+	for i, change := range c.Changes {
+		c.Changes[i] = change.withOldFlags()
+	}
+	return c
+}

@@ -325,7 +325,12 @@ func fieldsInStruct(t *testing.T, name string, goType reflect.Type) (all []store
 			continue
 		}
 
-		inside := storedFieldsOf(t, name+"."+field.Name, field.Type)
+		path := name + "." + field.Name
+		if !field.IsExported() { // it only groups some fields of the outer struct
+			path = name
+		}
+
+		inside := storedFieldsOf(t, path, field.Type)
 		if len(inside) == 0 {
 			t.Fatalf("%s.%s has nothing that this test can fill", name, field.Name)
 		}

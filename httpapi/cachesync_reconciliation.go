@@ -161,12 +161,11 @@ func (s *Server) approvalOf(id uint64, answer api.ApproveReconciliation) (fsm.Co
 		return nil, invalid("body.keep", "is only for an adopted cache, because the spot checks of this one would ask again at once; "+
 			"name the keys with `quiesce cache add "+asking.Mapping+" --keep PATTERN`")
 	case aboutOrphans:
-		// The largest limit stands for the approval that the leader gives itself.
 		waiting := asking.Keys.Orphan - asking.Keys.Removed
-		answer.Limit = min(cmp.Or(answer.Limit, waiting), fsm.TokenMax-1)
+		answer.Limit = min(cmp.Or(answer.Limit, waiting), fsm.LeadersApproval-1)
 	}
 	return fsm.ApproveReconciliation{ID: id, Limit: answer.Limit, Keep: answer.Keep, WallMs: wallMs(), Queue: true,
-		MayBeLate: asking.Routine && !isAdopted && !answer.Keep}, nil
+		MayBeLate: asking.Damage().IsRoutine() && !isAdopted && !answer.Keep}, nil
 }
 
 type reconciliationListing struct {

@@ -45,7 +45,7 @@
 //   - A failure of a source or target does not count as an attempt of any event.
 //   - If a table does not fit its mapping, that is not a failure of the source. The table is inspected, and its events
 //     are delivered by the new record. If that says that the table has changed, they invalidate their keys, and settle in the
-//     same entry that requests a fill. (TestTableChanged_InvalidatesTheKeysOfItsMappingAndRequestsAFill)
+//     same entry that requests a repair. (TestTableChanged_InvalidatesTheKeysOfItsMappingAndRequestsAFill)
 //   - In both cases, the events of a hash in mode write_through_if_present only wait, because an invalidation would delete the
 //     fields of other programs. (TestTableChanged_KeepsTheFieldsOfOtherProgramsInAHash)
 //   - Only keys of the type that the mapping writes are removed. (TestDelivery_RemovesNoKeyOfAnotherType)

@@ -115,15 +115,15 @@ func (r *report) ops(run *run) []fsm.Op {
 		}
 	}
 	if r.needsReconciliation(run) {
-		ops = append(ops, fsm.Op{Command: fsm.ObserveTable{Mapping: r.rule.name, Need: causeUnnamed, Overflow: true}})
+		ops = append(ops, fsm.Op{Command: observe.Harmed(r.rule.name, causeUnnamed.Does(fsm.OfDeletions))})
 	}
 	if settle.Repeat && r.leavesRepeatsToOthers(run) {
 		settle.Repeat = false
-		add(len(settle.Events), observe.RepeatsLeftOut(r.rule.name))
+		add(len(settle.Events), observe.RepairNeeded(r.rule.name, fsm.CauseRepeatsFull.Cause()))
 	}
 	if r.rule.waits && r.rule.mapping.NeedsRow() {
 		// The table may fit again by now, and its reconciliation may have passed these rows before their keys were invalidated.
-		add(len(settle.Events), observe.RefillNeeded(r.rule.name, causeWaited))
+		add(len(settle.Events), observe.RefillNeeded(r.rule.name, r.rule.mapping.Spec(), causeWaited))
 	}
 	add(len(settle.Events), settle)
 	add(len(settleForGood.Events), settleForGood)
@@ -146,8 +146,8 @@ func (r *report) ops(run *run) []fsm.Op {
 }
 
 const (
-	causeUnnamed = "a change was reported with the former key columns of the cache"
-	causeWaited  = "keys were invalidated while their table did not fit the cache"
+	causeUnnamed fsm.Cause = "a change was reported with the former key columns of the cache"
+	causeWaited  fsm.Cause = "keys were invalidated while their table did not fit the cache"
 )
 
 // leavesRepeatsToOthers reports whether a repair should take the place of the batch's repeats. The last room for them is for adopted

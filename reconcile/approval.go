@@ -68,7 +68,7 @@ type approval struct {
 }
 
 func (p *reconciliation) presentApproval() approval {
-	a := approval{isLeaders: p.logged.Removals == fsm.TokenMax, listed: p.memory.listing.Load(), left: p.logged.Removals - p.logged.Keys.Removed}
+	a := approval{isLeaders: p.logged.IsApprovedByLeader(), listed: p.memory.listing.Load(), left: p.logged.Removals - p.logged.Keys.Removed}
 	if a.listed == nil {
 		a.listed = loggedListing(p.logged)
 	}
@@ -101,9 +101,9 @@ func (k *keyPhase) needsNoPerson(waiting uint64) bool {
 
 	var need fsm.Need
 	k.log.View(func(s *fsm.State) { need, _ = s.NeedOf(k.name) })
-	if k.logged.Routine {
+	if k.logged.Damage().IsRoutine() {
 		// This holds even if the cause has come again since. Otherwise frequent cascades would keep every scan from removing what it has found.
-		return need.Routine
+		return need.Damage().IsRoutine()
 	}
 	return k.logged.Removals == 0 && k.question.written == waiting && doubt.MissedFewDeletions(k.logged, record)
 }
@@ -111,7 +111,7 @@ func (k *keyPhase) needsNoPerson(waiting uint64) bool {
 // approveItself logs the question and its answer in one entry, so that nobody is alerted.
 func (k *keyPhase) approveItself(ctx context.Context) error {
 	question := fsm.AskForApproval{ID: k.logged.ID, ApprovalFor: fsm.ApproveOrphans, Reason: "Redis has the values of deleted rows"}
-	answer := fsm.ApproveReconciliation{ID: k.logged.ID, Limit: fsm.TokenMax, WallMs: uint64(time.Now().UnixMilli()), Queue: true}
+	answer := fsm.ApproveReconciliation{ID: k.logged.ID, Limit: fsm.LeadersApproval, WallMs: uint64(time.Now().UnixMilli()), Queue: true}
 
 	_, err := k.log.Propose(ctx, fsm.Op{Command: question}, fsm.Op{Command: answer})
 	return errors.Join(errMoved, err)

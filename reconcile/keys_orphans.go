@@ -42,7 +42,7 @@ func (k *keyPhase) countWritten(part *keyPart, s *compare.Suspect, seen *compare
 	found := extraKey{ref: s.Ref, isApproved: k.approval.spend(s.Key, isOwn)}
 
 	// The keys that a fill finds are older than the cache.
-	found.written = k.logged.Cause.Code() != fsm.CauseFill && forms.Wrote(k.mapping, s.Key, seen.Held())
+	found.written = !k.logged.Damage().IsOnlyFill() && forms.Wrote(k.mapping, s.Key, seen.Held())
 
 	switch {
 	case k.mayAsk() && !found.isApproved:

@@ -47,11 +47,11 @@ func (s Spec) Adapt(was, now []Column) Followed {
 
 func (s Spec) adaptTemplates(was, now []Column) Followed {
 	strict := s.Follow(was, now)
-	if s.Mode != Invalidate {
-		return strict
-	}
 	if strict.Changed == "" && !isMigrated(was) {
 		_, strict.KeepsKeys = s.keyChanges(was, now)
+		return strict
+	}
+	if s.Mode != Invalidate {
 		return strict
 	}
 

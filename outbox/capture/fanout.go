@@ -103,13 +103,11 @@ func (s *session) lacksRoomFor(ctx context.Context, parents int) bool {
 }
 
 // replaceParents adds needs for the mappings of some parents. A parent's change removes no row of its children.
-func replaceParents(needs map[string]binlog.Cause, parents []binlog.Key) map[string]binlog.Cause {
-	all := map[string]binlog.Cause{}
+func replaceParents(needs map[string]fsm.Harm, parents []binlog.Key) map[string]fsm.Harm {
+	all := map[string]fsm.Harm{}
 	maps.Copy(all, needs)
 	for _, parent := range parents {
-		if cause := all[parent.Mapping]; cause.Text == "" || cause.Surplus {
-			all[parent.Mapping] = binlog.Cause{Text: causeFanOutsStalled, Cascade: true, KeepsRows: true}
-		}
+		all[parent.Mapping] = all[parent.Mapping].Add(fsm.CauseDescribed.With(causeFanOutsStalled).Does(fsm.OfUpdates))
 	}
 	return all
 }

@@ -106,7 +106,7 @@ func TestCascade_IsRoutineUnlessTheBatchHasAnotherCause(t *testing.T) {
 		w.start()
 		w.drain()
 		w.log.View(func(s *fsm.State) {
-			if need, _ := s.NeedOf("items"); need.Routine != c.routine || !strings.Contains(string(need.Cause), c.cause) {
+			if need, _ := s.NeedOf("items"); need.Damage().IsRoutine() != c.routine || !strings.Contains(string(need.Cause), c.cause) {
 				t.Errorf("after %s: %+v", c.statements, need)
 			}
 		})
@@ -154,7 +154,7 @@ func TestCapture_StuckMappingGetsAReconciliationAndOthersGoOn(t *testing.T) {
 		w.log.View(func(s *fsm.State) {
 			need, _ := s.NeedOf("stuck")
 			m, _ := s.Mapping("stuck")
-			marked = need.Routine && m.Miss != nil && m.Miss.Orphans
+			marked = need.Damage().IsRoutine() && m.Miss.Damage().Has(fsm.DamageOrphans)
 		})
 		return marked
 	})

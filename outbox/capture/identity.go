@@ -89,8 +89,8 @@ func tableOf(m fsm.Mapping) mapping.TableName {
 // checkTables notices tables that were replaced without a word in the log, as by a dump that sets sql_log_bin=0. After DDL in
 // the log, the tables of a mapping were identified anew, and only later observations count for it.
 func (s *session) checkTables(ctx context.Context, seen observation) error {
-	needs := map[string]binlog.Cause{}
-	otherForm := map[string]binlog.Cause{} // the identity is the same, but stored without the digest of the other tables
+	needs := map[string]fsm.Harm{}
+	otherForm := map[string]fsm.Harm{} // the identity is the same, but stored without the digest of the other tables
 	for name, m := range s.assignment.mappings {
 		if !seen.at.After(s.identified[name]) {
 			continue
@@ -100,13 +100,13 @@ func (s *session) checkTables(ctx context.Context, seen observation) error {
 		was, is := parseIdentity(m.Captured), s.identity(seen.created, m)
 		switch {
 		case was.server != is.server: // each server has created them at other times
-			needs[name] = binlog.Cause{}
+			needs[name] = fsm.Harm{}
 		case was.table != is.table:
-			needs[name] = binlog.Cause{Text: "table " + m.Table + " was created anew, and the binary log does not show it"}
+			needs[name] = fsm.CauseDescribed.With("table " + m.Table + " was created anew, and the binary log does not show it").AsNeed()
 		case was.others != "" && was.others != is.others:
-			needs[name] = binlog.Cause{Text: s.othersChanged(name)}
+			needs[name] = fsm.CauseDescribed.With(s.othersChanged(name)).AsNeed()
 		case m.Captured != is.String():
-			otherForm[name] = binlog.Cause{}
+			otherForm[name] = fsm.Harm{}
 		}
 	}
 
@@ -196,52 +196,35 @@ func (s *session) showsReplacement(seen observation, doubted []string) bool {
 
 // needsOf returns the needs of a batch. A statement that changes no value causes none, but it gives its table a new time of
 // creation, which would hide a restore that was not logged. So it counts as harmless only if the table was watched until then.
-func (s *session) needsOf(b binlog.Batch) map[string]binlog.Cause {
+func (s *session) needsOf(b binlog.Batch) map[string]fsm.Harm {
 	if len(b.Reshaped) == 0 {
 		return b.Whole
 	}
 
-	needs := map[string]binlog.Cause{}
+	needs := map[string]fsm.Harm{}
 	for _, name := range b.Reshaped {
-		var cause binlog.Cause
+		var doubt fsm.Harm
 		if time.Since(s.verifiedAt) > verifiedWithin {
-			cause.Text = "table " + s.assignment.mappings[name].Table +
-				", or one that it depends on, was altered while the reader of the binary log was behind"
-			cause.KeepsRows = true // a doubt is no reason to delete keys without a row
-			cause = cmp.Or(s.unidentified[name], cause)
+			// A doubt is no reason to delete keys without a row.
+			why := "table " + s.assignment.mappings[name].Table + ", or one that it depends on, was altered while the reader of the binary log was behind"
+			doubt = s.unidentified[name].Add(fsm.CauseDescribed.With(why).Does(fsm.OfMigration))
 		}
-		needs[name] = cause
-	}
-
-	for name, cause := range b.Whole {
-		if needs[name].Text == "" || coversRestore(cause) {
-			needs[name] = cause
-			continue
-		}
-
-		doubt := needs[name]
-		doubt.KeepsRows = doubt.KeepsRows && cause.KeepsRows
 		needs[name] = doubt
 	}
-	return needs
-}
 
-// coversRestore reports whether the repair for a cause would also make good a restore of the table.
-func coversRestore(cause binlog.Cause) bool {
-	return cause.Text != "" && !cause.Cascade && !cause.Surplus
+	for name, harm := range b.Whole {
+		needs[name] = harm.Add(needs[name])
+	}
+	return needs
 }
 
 // identifiable returns the mappings whose tables get their new identities with a batch, and adds them to its reshaped mappings. An
 // identity waits until the stream has judged the table. Otherwise the next leader would not notice a change outside the log.
 func (s *session) identifiable(b *binlog.Batch) []string {
-	waiting := map[string]binlog.Cause{}
+	waiting := map[string]fsm.Harm{}
 	for _, name := range slices.AppendSeq(slices.Clone(b.Reshaped), maps.Keys(s.unidentified)) {
-		switch {
-		case s.rules[name] == nil:
-		case coversRestore(b.Whole[name]):
-			waiting[name] = b.Whole[name]
-		default:
-			waiting[name] = s.unidentified[name]
+		if s.rules[name] != nil {
+			waiting[name] = b.Whole[name].Add(s.unidentified[name])
 		}
 	}
 

@@ -20,7 +20,7 @@ import (
 
 // log proposes a batch with the needs of mappings. The tables of those in identify, which must be among them, are identified
 // anew: the need covers whatever happened to them until now.
-func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binlog.Cause, identify []string) error {
+func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]fsm.Harm, identify []string) error {
 	rows, parents := splitParents(b.Keys)
 	read := fsm.LogRead{Source: s.name, From: s.loggedPosition, To: b.Position}
 	c := fsm.CaptureChanges{Read: read, Events: s.rows(rows)}
@@ -43,9 +43,7 @@ func (s *session) log(ctx context.Context, b binlog.Batch, needs map[string]binl
 	deletedParents := s.deletedParents(ctx, b)
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		m := s.assignment.mappings[name]
-		cause := needs[name]
-		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: fsm.CauseDescribed.With(cause.Text), Dropped: cause.Dropped, Surplus: cause.Surplus,
-			Routine: cause.Cascade || cause.Deletes, KeepsRows: cause.KeepsRows, DeletedParents: deletedParents[name]}
+		t := fsm.CapturedTable{Mapping: name, Revision: m.Revision, Need: needs[name].Cause, Damage: needs[name].Damage, DeletedParents: deletedParents[name]}
 		if slices.Contains(identify, name) {
 			t.Captured = s.identity(created, m).String()
 			s.identified[name] = time.Now()

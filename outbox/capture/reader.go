@@ -47,7 +47,7 @@ type reader struct {
 	endedStream    *binlog.Stream // whose snapshots the next session takes over; nil if there is none
 	verifiedAt     time.Time      // when no table had been replaced outside the log; zero after a pause or a failure
 
-	unidentified map[string]binlog.Cause // by mapping, with the cause of its last repair, if any; see session.identifiable
+	unidentified map[string]fsm.Harm // by mapping, with the causes of its repairs meanwhile; see session.identifiable
 }
 
 // way saves reading the specification of a mapping again.

@@ -156,7 +156,8 @@ func (s *session) begin(ctx context.Context) (err error) {
 
 	s.rules = s.compile()
 	request := binlog.Request{Reader: s.id(), From: s.assignment.position, Held: s.heldBefore(), Mappings: s.rules, Schema: &s.schema, Images: s.takesImages(),
-		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax, Waits: s.waits}
+		KeysMax: fsm.EventsBatchMax, HeldMax: fsm.HeldMax, HeldKeysMax: fsm.HeldRowsMax, Waits: s.waits,
+		Compare: func(ctx context.Context, name string) { s.task.Tables(ctx, name) }}
 
 	// After a gap, begin at the head. Reconciliations, which are requested below, cover the missed changes.
 	gap := s.gapReason
@@ -195,15 +196,15 @@ func (s *session) begin(ctx context.Context) (err error) {
 	s.setDependencies(first.Dependencies)
 
 	// The stream reports no change from before its position. A cache that may have missed one stays stale unless it is reconciled.
-	begun := map[string]binlog.Cause{}
+	begun := map[string]fsm.Harm{}
 	for name, m := range s.assignment.mappings {
 		switch {
 		case m.Captured == "" && s.followed[name] != m.Table && s.trusted(m, request.Mappings[name]):
-			begun[name] = binlog.Cause{Text: "its changes are read from the binary log only from now on"}
+			begun[name] = fsm.CauseDescribed.With("its changes are read from the binary log only from now on").AsNeed()
 		case m.Captured == "" && s.gapReason == "": // a lost part of the log may have had changes for its former revision
-			begun[name] = binlog.Cause{}
+			begun[name] = fsm.Harm{}
 		case gap != "":
-			begun[name] = binlog.Cause{Text: gap}
+			begun[name] = fsm.CauseDescribed.With(gap).AsNeed()
 		}
 	}
 

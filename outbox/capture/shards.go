@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -145,7 +146,7 @@ func (s *session) differences(found listing) (changes []fsm.ShardChange) {
 
 	add := func(x fsm.Shard, gone bool, what string) {
 		if !s.described[found.mapping][x.ID()].After(found.at) {
-			changes = append(changes, fsm.ShardChange{Shard: x, Gone: gone, Need: s.cause(found.mapping, x, what)})
+			changes = append(changes, fsm.ShardChange{Shard: x, Gone: gone, Need: s.cause(found.mapping, x, what), Damage: fsm.OfUnknownChanges})
 		}
 	}
 
@@ -255,9 +256,10 @@ func (s *session) describe(ctx context.Context, name string, read []binlog.Shard
 		// Harmless DDL can give a shard a new time of creation, which would hide an unlogged restore since the last check.
 		if change.Need == "" && existed && time.Since(s.verifiedAt) > verifiedWithin {
 			change.Need = "was altered while the reader of the binary log was behind"
+			change.Damage = cmp.Or(change.Damage, fsm.OfUnknownChanges)
 		}
-		changes = append(changes, fsm.ShardChange{Shard: x, Gone: change.Gone, Need: s.cause(name, x, change.Need),
-			Routine: change.Routine || change.Deletes, KeepsRows: change.KeepsRows && change.Need != ""})
+		harm := s.cause(name, x, change.Need).Does(change.Damage)
+		changes = append(changes, fsm.ShardChange{Shard: x, Gone: change.Gone, Need: harm.Cause, Damage: harm.Damage})
 	}
 	return changes, nil
 }

@@ -59,8 +59,8 @@ func TestMarker_FlushGetsABackfillThatStillSearchesForOrphans(t *testing.T) {
 		"older data without a marker":      {[]step{flush, do("SET", "user:7", "old")}, backfillAndScan},
 		"an older dump":                    {[]step{flush, do("SET", "user:7", "old"), do("SAVE"), restart}, fullRepair},
 		"older data right after a flush":   {[]step{flush, look, flush, do("SET", "user:7", "old")}, backfillAndScan},
-		"another need before the flush":    {[]step{log(observe.RepairNeeded("users", "a gap")), flush}, fullRepair},
-		"another need after the flush":     {[]step{flush, look, log(observe.RepairNeeded("users", "a gap"))}, backfillAndScan}, // it has not begun
+		"another need before the flush":    {[]step{log(observe.RepairNeeded("users", "a gap")), flush}, backfillAndScan},
+		"another need after the flush":     {[]step{flush, look, log(observe.RepairNeeded("users", "a gap"))}, backfillAndScan},
 		"a gap that only a search can end": {[]step{log(observe.GapWithDeletions("users", "a gap")), flush}, backfillAndScan},
 	} {
 		t.Run(name, func(t *testing.T) {

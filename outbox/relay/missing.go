@@ -37,7 +37,7 @@ func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 	m.task.Log.View(func(s *fsm.State) {
 		for _, record := range usersOfTable(s, m.name) {
 			need, _ := s.NeedOf(record.Name)
-			awaitsReturn := hasTableGap(record) && need.Cause.Code() != fsm.CauseOutboxBack
+			awaitsReturn := record.Miss.Damage().Has(fsm.DamageOutbox) && !need.Damage().Has(fsm.DamageOutbox)
 			hadTable := record.HadOutbox || m.table.isKnown
 			if mapping.SpecOf(record.Spec).Way == mapping.WayTrigger {
 				hadTable = record.Origin != "" // the table comes with the triggers
@@ -46,7 +46,7 @@ func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 			switch {
 			case isMissing && hadTable:
 				next.gapped = append(next.gapped, record.Name)
-				marks = append(marks, observe.GapWithDeletions(record.Name, fsm.CauseOutboxMissing.Cause()))
+				marks = append(marks, observe.Gap(record.Name, fsm.CauseOutboxMissing.Cause()))
 			case !isMissing && (awaitsReturn || slices.Contains(m.table.gapped, record.Name)):
 				marks = append(marks, observe.OutboxReturned(record.Name, fsm.CauseOutboxBack.Cause()))
 			}
@@ -92,8 +92,4 @@ func usersOfTable(s *fsm.State, source string) (users []fsm.Mapping) {
 		return true
 	})
 	return users
-}
-
-func hasTableGap(record fsm.Mapping) bool {
-	return record.Miss != nil && record.Miss.Cause.Code() == fsm.CauseOutboxMissing
 }

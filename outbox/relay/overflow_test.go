@@ -36,7 +36,7 @@ func TestRelay_StuckMappingGetsAReconciliationAndOthersGoOn(t *testing.T) {
 	w.until("the table is empty", func() bool { return w.rows() == 0 })
 	w.log.View(func(s *fsm.State) {
 		_, other := s.NeedOf(mappingName)
-		if need, _ := s.NeedOf("stuck"); !need.Routine || other || s.Pending(mappingName) != 1 {
+		if need, _ := s.NeedOf("stuck"); !need.Damage().IsRoutine() || other || s.Pending(mappingName) != 1 {
 			t.Errorf("the stuck mapping has the need %+v; the other one has %d events, and a need: %v", need, s.Pending(mappingName), other)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
@@ -93,6 +94,34 @@ func TestAdopt_KeyInAnotherCaseWithoutAnExpiryAwaitsAPerson(t *testing.T) {
 	w.approve(question)
 	w.awaitBarrier("products", nil)
 	w.wantGone("slug:LAMP-8")
+}
+
+func TestAdopt_KeyInAnotherCaseWithoutAnExpiryOutlastsTheLeader(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w := newWorld(t, 1, false)
+	w.set("slug:lamp-7", pickle(7))
+	w.redis.Do("SET", "slug:LAMP-8", pickle(8))
+	w.want("quiesce cache adopt products --target cache --key 'slug:{slug}'", 0)
+	w.await("quiesce cache status products", 0, "without an expiry", "slug:LAMP-8")
+
+	// The next leader's scan needs a while to meet the key again.
+	w.redis.Do("EVAL", "for n = 1, 100000 do redis.call('SET', 'other:' .. n, '') end return 0", 0)
+	node := w.cluster.Nodes[0]
+	node.Term()
+	node.Wait()
+	node.Start()
+	w.cluster.AwaitReady()
+	for range 10 {
+		if w.barrier("products") {
+			t.Fatal("got a true barrier over the stale key after a restart, want a false one")
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
+
+	// The harmless twin: the finding ends by itself when the key is gone.
+	w.redis.Do("DEL", "slug:LAMP-8")
+	w.awaitBarrier("products", nil)
 }
 
 func TestAdopt_UUIDInCapitalsIsAnotherSpelling(t *testing.T) {

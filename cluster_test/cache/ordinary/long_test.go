@@ -39,13 +39,17 @@ var total struct {
 	LoadsRatio       float64 `json:"loads_ratio"`
 	WritesRatio      float64 `json:"write_latency_ratio"`
 	RecoverySeconds  float64 `json:"recovery_seconds"`
+
+	Pairs             int `json:"pairs"`
+	PairsNeededPerson int `json:"pairs_needed_person"`
+	PairsLeftWrongKey int `json:"pairs_left_wrong_key"`
 }
 
 func TestMain(m *testing.M) {
 	_ = mysql.SetLogger(&mysql.NopLogger{}) // it would log each connection that a restart ends
 	os.Exit(long.Main(m, func(r long.Results) any {
 		total.Seed = *seed
-		total.Events = r.Cases()
+		total.Events = r.Cases() - total.Pairs
 		total.Harmful = len(r.Failed)
 		return total
 	}))

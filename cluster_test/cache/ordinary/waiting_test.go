@@ -205,3 +205,59 @@ func TestZero_CausesAQuestionOnlyIfItMayBeTheValueOfARow(t *testing.T) {
 	w.awaitCurrent("count")
 	w.expectKept("stock:1", "count:1")
 }
+
+func TestWaitingCache_KeepsItsKeysThroughADataMigration(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	for name, migration := range map[string]string{
+		"changed type":   "MODIFY price DECIMAL(12,2)",
+		"dropped column": "DROP price",
+		"renamed column": "CHANGE price cost INT",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t, size{nodes: 1, withoutSpotChecks: true})
+			w.exec("CREATE TABLE goods (id INT PRIMARY KEY, price INT, title VARCHAR(9), views INT)")
+			w.exec("INSERT INTO goods (id, price) VALUES (1, 5), (2, 5), (3, 5)")
+			w.declare("goods: {key: 'goods:{id}', columns: [id, price, title]}")
+
+			// The harmless twin: while the cache fits, any update writes its key again.
+			w.redis.Do("SET", "goods:3", "garbage")
+			w.exec("UPDATE goods SET views = 1 WHERE id = 3")
+			harness.Until(t, "the key is written again", func() bool { return w.redis.Get("goods:3") != "garbage" })
+
+			w.exec("ALTER TABLE goods %s, ADD slug VARCHAR(20)", migration)
+			w.exec("UPDATE goods SET slug = id")
+			w.awaitReason("goods", api.CacheTableChanged)
+			w.exec("UPDATE goods SET views = 2")
+
+			if name == "renamed column" {
+				w.exec("UPDATE goods SET cost = 6 WHERE id = 1")
+			} else {
+				w.exec("UPDATE goods SET title = 'lamp' WHERE id = 1")
+			}
+			w.awaitGone("goods:1")
+			w.expectKept("goods:2", "goods:3")
+		})
+	}
+}
+
+func TestWaitingCache_WithAnExpiryIsNotFilledByARollback(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := newWorld(t, size{nodes: 1, withoutSpotChecks: true})
+	w.exec("CREATE TABLE goods (id INT PRIMARY KEY, price INT)")
+	w.exec("INSERT INTO goods VALUES (1, 5), (2, 5), (3, 5)")
+	w.declare("goods: {key: 'goods:{id}', ttl_ms: 3600000}")
+	w.redis.Do("DEL", "goods:3") // as if it had expired
+
+	w.exec("ALTER TABLE goods MODIFY price DECIMAL(9,2)")
+	w.awaitReason("goods", api.CacheTableChanged)
+	w.exec("UPDATE goods SET price = 6 WHERE id = 1")
+	w.awaitGone("goods:1")
+
+	w.exec("ALTER TABLE goods MODIFY price INT")
+	w.awaitCurrent("goods")
+	w.expectKept("goods:2")
+	w.expectGone("goods:3")
+}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -110,7 +111,7 @@ func (s *Stream) cascade(ctx context.Context, parent *watched, changes parentCha
 	}
 	for _, name := range changes.mappings {
 		why := fmt.Sprintf("the server does not log the rows that may have cascaded from a change of table %s, and %v", parent.name.table, err)
-		s.found.add(name, Cause{Text: why, Cascade: true})
+		s.found.add(name, why, fsm.OfDeletions)
 	}
 }
 

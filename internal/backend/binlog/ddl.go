@@ -281,7 +281,7 @@ func (t *shape) ahead(of *transaction) bool { return !t.describedBy.Before(of.be
 // succeed carries over from the shape before a statement what is needed to judge further statements of the same burst.
 func (t *shape) succeed(before *shape, statement *transaction) {
 	t.isAheadOfStream = true
-	t.dropped = before.dropped
+	t.dropped, t.created = before.dropped, before.created
 	t.certain = maps.Clone(before.columns)
 	t.original = &original{columns: before.columns, foreignKeys: len(before.parents)}
 

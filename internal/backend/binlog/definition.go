@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/quiescehq/quiesce/fsm"
 )
 
 // A row in the log has no names of columns, so the stream reads it by the table's shape. But a migration with sql_log_bin = 0 changes
@@ -221,7 +223,8 @@ func (s *Stream) needForUnloggedChange(t *watched) {
 	const what = "was altered, and the binary log does not show it"
 	for _, m := range t.mappings {
 		if m.shard != "" {
-			s.found.shards = append(s.found.shards, ShardChange{Mapping: m.name, Table: s.shards[m.name][t.name], Need: what})
+			s.found.shards = append(s.found.shards, ShardChange{Mapping: m.name, Table: s.shards[m.name][t.name], Need: what,
+				Damage: fsm.OfUnknownChanges})
 		}
 	}
 

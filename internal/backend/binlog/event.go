@@ -9,6 +9,8 @@ import (
 
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/quiescehq/quiesce/fsm"
 )
 
 // flagPreparedXA is in MariaDB's GTID event of a transaction that ends with XA PREPARE.
@@ -228,7 +230,7 @@ func (s *Stream) end(hold func([]Held) []Held) error {
 		s.past.endServing(t)
 	}
 
-	var withAltered map[string]Cause
+	var withAltered map[string]fsm.Harm
 	if t.defines {
 		withAltered, s.found.whole = s.found.whole, nil
 	}

@@ -45,9 +45,14 @@ func (t *shape) feedsOthers(source string, ignored []string) bool {
 
 // placesAreCertain reports whether the rows of a transaction have their columns where [layout.column] finds them.
 func (l *layout) placesAreCertain(in *transaction) bool {
+	return !l.table.ahead(in) && l.placesAreLikely()
+}
+
+// placesAreLikely is [layout.placesAreCertain] apart from statements that the stream has yet to read.
+func (l *layout) placesAreLikely() bool {
 	hasNames := len(l.of.ColumnName) > 0
 	hasSameCount := int(l.of.ColumnCount) == len(l.table.columns)
-	return !l.table.ahead(in) && !l.table.isOutdated() && (hasNames || hasSameCount)
+	return !l.table.isOutdated() && (hasNames || hasSameCount)
 }
 
 // indexesOf returns the places of those of some columns that the rows have.

@@ -78,7 +78,7 @@ func (c *changes) addParent(m followed, cells []mapping.Cell) {
 	case !ok || len(key) > fsm.PKBytesMax:
 		why := fmt.Sprintf("a row of table %s has changed whose %s cannot be looked up, because it is too long or is not UTF-8",
 			m.rule.Spec().Table, strings.Join(m.parent.Spec().KeyColumns, ", "))
-		c.add(m.name, Cause{Text: why, KeepsRows: true})
+		c.add(m.name, why, fsm.OfMigration)
 	case key != "":
 		c.keys = append(c.keys, Key{Mapping: m.name, Key: key})
 	}

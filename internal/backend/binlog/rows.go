@@ -11,6 +11,7 @@ import (
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -29,6 +30,8 @@ type layout struct {
 	tracked []columnReader // one for each tracked column of the table
 	before  []field
 	after   []field
+
+	knowsWaits bool // see Stream.ignoreUncachedColumns
 
 	earlier map[string]column // as they were at the statement, if the table was described after later DDL
 }
@@ -177,10 +180,15 @@ var errRowsTooLarge = fmt.Errorf("one event has more than %d MiB of them", rowsB
 
 // needRows notes that unknown rows of a table have changed.
 func (s *Stream) needRows(t *watched, kind replication.EventType, err error) {
-	cause := Cause{Text: fmt.Sprintf("rows of table %s in the binary log cannot be decoded: %v", t.name.table, err), KeepsRows: insertsRows(kind)}
+	why := fmt.Sprintf("rows of table %s in the binary log cannot be decoded: %v", t.name.table, err)
+	damage := fsm.OfUnknownChanges
+	if insertsRows(kind) {
+		damage = fsm.OfMigration
+	}
+
 	s.loseRows(t)
 	for _, name := range t.reached() {
-		s.found.add(name, cause)
+		s.found.add(name, why, damage)
 	}
 }
 
@@ -208,6 +216,10 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 
 	update, deleted := e.ColumnBitmap2 != nil, e.Type() == replication.EnumRowsEventTypeDelete
 	partialJSON := kind == replication.PARTIAL_UPDATE_ROWS_EVENT
+	if update {
+		s.ignoreUncachedColumns(ctx, l)
+	}
+
 	for len(r.data) > 0 {
 		left := len(r.data)
 		err = r.image(e.ColumnBitmap1, l.before)

@@ -20,10 +20,8 @@ type ShardChange struct {
 	Mapping string
 	Table   mapping.TableName
 	Gone    bool
-	Need    string // what follows its name in a sentence on why its changed rows are unknown; empty if they are known
-	Routine bool   // the statement was DROP, so its rows are certainly gone
-
-	Deletes, KeepsRows bool // see Cause
+	Need    string     // what follows its name in a sentence on why its changed rows are unknown; empty if they are known
+	Damage  fsm.Damage // what that does to the cache
 }
 
 // members has the tables of a sharded mapping, by their names in the log.
@@ -118,15 +116,17 @@ func (s *Stream) namedNewcomers(e effect) (names []tableName) {
 func (s *Stream) join(logged tableName, joining []ShardChange, why string) {
 	for _, change := range joining {
 		s.shards[change.Mapping][logged] = change.Table
-		change.Need = why
+		change.Need, change.Damage = why, fsm.OfUnknownChanges
 		s.found.shards = append(s.found.shards, change)
 	}
 }
 
-// reshapeShard notes DDL on a shard. The text of the cause is empty if that has changed no value.
-func (s *Stream) reshapeShard(m followed, t *watched, e effect, next *shape, cause Cause) {
-	change := ShardChange{Mapping: m.name, Table: s.shards[m.name][t.name], Need: cause.Text, Routine: e.verb == "DROP",
-		Deletes: cause.Deletes, KeepsRows: cause.KeepsRows}
+// reshapeShard notes DDL on a shard. The reason is empty if that has changed no value.
+func (s *Stream) reshapeShard(m followed, t *watched, e effect, next *shape, why string, damage fsm.Damage) {
+	if e.verb == "DROP" { // its rows are certainly gone, and those of the other shards are not
+		damage = fsm.OfDeletions
+	}
+	change := ShardChange{Mapping: m.name, Table: s.shards[m.name][t.name], Need: why, Damage: damage}
 	change.Gone = len(next.columns) == 0 && e.verb != "CREATE"
 	if change.Gone {
 		delete(s.shards[m.name], t.name)

@@ -49,6 +49,8 @@ type Request struct {
 
 	// Waits reports whether a mapping does not fit its table, so that no repair of it can run.
 	Waits func(mapping string) bool
+	// Compare has the record of a mapping compared with its tables now, so that Waits knows about the last migration.
+	Compare func(ctx context.Context, mapping string)
 
 	// Unwatched means that nobody may have watched the server since that position, so that a crash could have gone unnoticed.
 	Unwatched bool
@@ -63,7 +65,7 @@ type Request struct {
 // Batch has what a stream has read since the batch before.
 type Batch struct {
 	Keys    []Key
-	Whole   map[string]Cause              // mappings of which any row may have changed
+	Whole   map[string]fsm.Harm           // mappings of which any row may have changed
 	Unkeyed map[string]mapping.UnkeyedRow // by mapping: a changed row that cannot have a key
 	Shards  []ShardChange                 // none of them comes later than the first key of its table
 
@@ -92,21 +94,10 @@ type Batch struct {
 	imageBytes int
 }
 
-// Cause is why any row of a mapping may have changed.
-type Cause struct {
-	Text    string
-	Cascade bool // foreign keys are the only cause
-	Dropped bool // the whole database was dropped
-	Surplus bool // no value has changed, but a column was dropped
-
-	Deletes   bool // the log proves that the missing rows were deleted, by TRUNCATE or DROP PARTITION
-	KeepsRows bool // values may have changed, but no row has gone or has got other keys
-}
-
 // changes has keys, and mappings as a whole.
 type changes struct {
 	keys    []Key
-	whole   map[string]Cause
+	whole   map[string]fsm.Harm
 	unkeyed map[string]mapping.UnkeyedRow
 	shards  []ShardChange
 	deleted deletions
@@ -147,30 +138,14 @@ func (c *changes) noteUnkeyed(m followed, cells []mapping.Cell, why string) {
 	c.unkeyed[m.name] = m.rule.UnkeyedRowOf(m.rule.WithShard(cells, m.label), why)
 }
 
-func (c *changes) need(name, why string) { c.add(name, Cause{Text: why}) }
+func (c *changes) need(name, why string) { c.add(name, why, fsm.OfUnknownChanges) }
 
-// add keeps the first cause of a mapping, unless that is only a cascade or a dropped column, or the database is dropped.
-func (c *changes) add(name string, cause Cause) {
+// add notes why any row of a mapping may have changed.
+func (c *changes) add(name, why string, damage fsm.Damage) {
 	if c.whole == nil {
-		c.whole = map[string]Cause{}
+		c.whole = map[string]fsm.Harm{}
 	}
-
-	first, known := c.whole[name]
-	isWorseThanCascade := first.Cascade && !cause.Cascade && !cause.Surplus
-	outweighs := first.Surplus || isWorseThanCascade || cause.Dropped
-	if !known {
-		c.whole[name] = cause
-		return
-	}
-
-	both := first
-	if outweighs {
-		both = cause
-	}
-	explainsLostRows := func(c Cause) bool { return c.Deletes || c.Cascade || c.KeepsRows }
-	both.Deletes = (first.Deletes || cause.Deletes) && explainsLostRows(first) && explainsLostRows(cause)
-	both.KeepsRows = first.KeepsRows && cause.KeepsRows
-	c.whole[name] = both
+	c.whole[name] = c.whole[name].Add(fsm.CauseDescribed.With(why).Does(damage))
 }
 
 // Stream reads the log from one position on.
@@ -190,17 +165,18 @@ type Stream struct {
 	stored atomic.Pointer[Offset] // no later stream begins before this offset
 
 	// These belong to the goroutine of Read, which holds handling for each event.
-	handling sync.Mutex
-	done     <-chan struct{}
-	link     link
-	offset   Offset // after the last event
-	created  uint32 // of its file
-	shutDown bool   // the last event was the server's shutdown
-	restarts int    // of the server, in the part of the log that was read
-	current  transaction
-	layout   *layout
-	found    changes // not yet in the batch
-	failed   error   // of a query, which has ended the reading
+	handling   sync.Mutex
+	done       <-chan struct{}
+	link       link
+	offset     Offset          // after the last event
+	created    uint32          // of its file
+	shutDown   bool            // the last event was the server's shutdown
+	uncompared map[string]bool // the mappings whose values a migration has changed since their last Compare
+	restarts   int             // of the server, in the part of the log that was read
+	current    transaction
+	layout     *layout
+	found      changes // not yet in the batch
+	failed     error   // of a query, which has ended the reading
 
 	tables           map[tableName]*watched
 	imaged           map[string]bool    // the mappings whose keys may come with images
@@ -421,12 +397,13 @@ func (s *Stream) publish() error {
 }
 
 // addNeeds adds mappings that need reconciliation to the batch. The caller holds mu.
-func (s *Stream) addNeeds(needs map[string]Cause) {
-	all := changes{whole: s.batch.Whole}
-	for name, cause := range needs {
-		all.add(name, cause)
+func (s *Stream) addNeeds(needs map[string]fsm.Harm) {
+	for name, harm := range needs {
+		if s.batch.Whole == nil {
+			s.batch.Whole = map[string]fsm.Harm{}
+		}
+		s.batch.Whole[name] = s.batch.Whole[name].Add(harm)
 	}
-	s.batch.Whole = all.whole
 }
 
 // noteCommit makes the batch wait for the present transaction. The caller holds mu.

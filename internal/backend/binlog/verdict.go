@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -32,21 +33,19 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 
 	for _, m := range t.mappings {
 		spared := v.spares(m.uses, m.usesAll())
-		cause := Cause{Deletes: e.deletes && !e.anywhere, KeepsRows: m.keepsKeys(e, v, next) && !misread}
+		damage := e.damage(m.keepsKeys(e, v, next) && !misread)
 		switch {
 		case m.shard != "" && spared && !misread:
-			s.reshapeShard(m, t, e, next, cause)
+			s.reshapeShard(m, t, e, next, "", damage)
 		case m.shard != "":
-			cause.Text = "has " + e.verb + " in the binary log"
-			s.reshapeShard(m, t, e, next, cause)
+			s.reshapeShard(m, t, e, next, "has "+e.verb+" in the binary log", damage)
 		case !spared && m.onlyLoses(e, v):
-			cause.Text = fmt.Sprintf("its values may still have a column that table %s has lost", t.name.table)
-			cause.Surplus = true
-			s.found.add(m.name, cause)
+			s.found.add(m.name, fmt.Sprintf("its values may still have a column that table %s has lost", t.name.table), fsm.OfDroppedColumn)
 		case !spared:
-			cause.Text = fmt.Sprintf("the binary log has %s for table %s", e.verb, t.name.table)
-			cause.Dropped = e.verb == "DROP" && len(e.databases) > 0
-			s.found.add(m.name, cause)
+			s.found.add(m.name, fmt.Sprintf("the binary log has %s for table %s", e.verb, t.name.table), damage)
+		}
+		if !spared {
+			s.noteMigrated(m.name)
 		}
 	}
 
@@ -72,6 +71,19 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 
 	next.original = next.original.after(e.alteration)
 	next.dropped = slices.Compact(slices.Sorted(slices.Values(slices.Concat(next.dropped, e.dropped))))
+}
+
+// damage returns what a statement does to a cache whose values it may change.
+func (e effect) damage(keepsKeys bool) fsm.Damage {
+	switch {
+	case e.verb == "DROP" && len(e.databases) > 0:
+		return fsm.OfDroppedDatabase
+	case e.deletes && !e.anywhere: // a TRUNCATE, or a dropped partition
+		return fsm.OfDeletions
+	case keepsKeys:
+		return fsm.OfMigration
+	}
+	return fsm.OfUnknownChanges
 }
 
 // onlyLoses reports whether all that a statement does to the values of an adopted cache is to make some of their columns surplus.
@@ -266,6 +278,7 @@ func (m followed) keepsKeys(e effect, v verdict, next *shape) bool {
 // noteCreated makes the columns that a statement has added certain, so that the next statement of a migration can be judged.
 func (t *shape) noteCreated(created []definition) {
 	for _, d := range created {
+		t.created = append(slices.Clip(t.created), d.name)
 		c, exists := t.columns[d.name]
 		if !exists || t.certain == nil {
 			continue

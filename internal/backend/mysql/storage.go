@@ -56,12 +56,12 @@ func (o *OutboxSource) Storage(ctx context.Context) (Storage, error) {
 
 func serverOf(id Identity) string { return fmt.Sprint(id.UUID, "/", id.ServerID) }
 
-// IsCurrent reports whether some tables certainly still have the ids of a reading. It is cheaper than another reading, and waits for no lock.
-// On MySQL, it can only tell for tables that have files of their own, which are replaced together with the ids.
-func (o *OutboxSource) IsCurrent(ctx context.Context, reading Storage, tables []string) bool {
+// ChangedSince returns those of some tables that no longer have the ids of a reading. It is cheaper than another reading, and waits for no
+// lock. On MySQL, it knows that only for tables that have files of their own, which are replaced together with the ids.
+func (o *OutboxSource) ChangedSince(ctx context.Context, reading Storage, tables []string) (changed []string, isKnown bool) {
 	id, err := o.source.Identity(ctx)
 	if err != nil || serverOf(id) != reading.Server || reading.Grant != "" {
-		return false
+		return nil, false
 	}
 
 	var former, present tableIDs
@@ -71,12 +71,19 @@ func (o *OutboxSource) IsCurrent(ctx context.Context, reading Storage, tables []
 	} else {
 		former, present = reading.files, o.readFiles(ctx)
 	}
-
-	mayDiffer := func(table string) bool {
-		sharesFile := former.of(table) == "" && reading.Of(table) != ""
-		return sharesFile || present.of(table) != former.of(table)
+	if err != nil || present.byTable == nil {
+		return nil, false
 	}
-	return err == nil && !slices.ContainsFunc(tables, mayDiffer)
+
+	for _, table := range tables {
+		if sharesFile := former.of(table) == "" && reading.Of(table) != ""; sharesFile {
+			return nil, false
+		}
+		if present.of(table) != former.of(table) {
+			changed = append(changed, table)
+		}
+	}
+	return changed, true
 }
 
 func (o *OutboxSource) readTables(ctx context.Context, id Identity) (tableIDs, error) {

@@ -8,8 +8,10 @@ import (
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cache/keyscan"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/util/tempo"
 )
 
@@ -64,8 +66,17 @@ func (w *watch) activity() tableActivity {
 // checkCases takes a look if one is due, and takes keys for the next ones.
 func (w *watch) checkCases(ctx context.Context) []keyscan.Reader {
 	x, spec := &w.cases, w.rule.Spec()
-	if !w.rule.HasOtherSpellings() || spec.AcceptSpellings || w.Rows.Servers[spec.Source] == nil {
+	if !w.rule.HasOtherSpellings() || spec.AcceptSpellings {
+		w.logMisspelled(ctx, nil)
 		return nil
+	}
+	if w.Rows.Servers[spec.Source] == nil {
+		return nil
+	}
+
+	// An earlier leader may have found this key, and the scan can take minutes to meet it again.
+	if logged := w.record.Misspelled; logged != "" && len(x.suspects) == 0 {
+		x.suspects = []string{logged}
 	}
 	if len(x.waiting)+len(x.suspects) > 0 && time.Now().After(x.lookDue) {
 		w.lookAtCases(ctx)
@@ -153,11 +164,30 @@ func (w *watch) judgeCases(ctx context.Context, fates map[string]orphan.Fate, at
 		w.show(func(found *findings) { found.spelling, found.spellingIndex = finding, w.record.Index })
 	}
 
+	w.logMisspelled(ctx, left)
+
 	// A key that stays is found again by each look, however long the scan takes to return to it.
 	if !w.deleteKeys(ctx, due) {
 		left = append(left, due...)
 	}
 	x.suspects = append(fresh, left[:min(len(left), OrphanBatchMax)]...)
+}
+
+// logMisspelled keeps one of the keys that need a person in the record, so that the next leader's barriers are false from the start.
+func (w *watch) logMisspelled(ctx context.Context, keys []string) {
+	key := ""
+	if len(keys) > 0 {
+		key = keys[0]
+	}
+	if key == w.record.Misspelled || slices.Contains(keys, w.record.Misspelled) {
+		return
+	}
+
+	command := observe.Misspelled(w.record, key)
+	if w.Log.Level() < (fsm.Op{Command: command}).Level() { // an upgrade is not finished
+		return
+	}
+	_, _ = leader.Propose(ctx, w.Log, proposeWithin, command) // after a failure, the next look finds the same difference
 }
 
 // misspelledAmong returns the fates of those keys that spell a row in another way, and count. absences has the empty results among

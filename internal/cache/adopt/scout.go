@@ -3,6 +3,7 @@ package adopt
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -200,6 +201,9 @@ func (s *Scout) Note(m fsm.Mapping) string { return s.findingsOf(m).templates.no
 
 // OtherSpelling returns the last key that was found in a spelling that no change of its row invalidates, or the zero value.
 func (s *Scout) OtherSpelling(m fsm.Mapping) spot.Spelling {
+	if m.Misspelled != "" { // it counts until a look has shown that it is gone
+		return spot.Spelling{Key: m.Misspelled, FoundAt: math.MaxUint64, IsPermanent: true}
+	}
 	if found := s.findingsOf(m); found.spellingIndex == m.Index {
 		return found.spelling
 	}

@@ -3,6 +3,7 @@ package catalog
 import (
 	"context"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 // needs a look for DDL that began after its own moment. Only InnoDB's ids show which table has changed. Reading them goes through all tables
 // of the server, and MySQL waits for each that DDL has locked. So a look asks for the server's counts of statements, and reads the ids, or
 // lists the triggers, only if another statement of that kind may have ended. Most of these statements concern other tables, so the last
-// reading of the ids serves again if the server can show without a lock that it is current.
+// reading of the ids serves again for each table of which the server can show without a lock that it has not changed.
 //
 // A look logs nothing. A cache with other ids or triggers than at its last check counts as unchecked, which holds up its barriers until the
 // next one.
@@ -207,21 +208,27 @@ func (c *TableChecks) readIDs(ctx context.Context, source string, memory *lookMe
 	c.mu.Lock()
 	storage := c.storage[source].Storage
 	c.mu.Unlock()
-	if !c.outboxes[source].IsCurrent(ctx, storage, tables) {
+	changed, isKnown := c.outboxes[source].ChangedSince(ctx, storage, tables)
+	if !isKnown {
 		if storage, err = c.storageOf(ctx, source, time.Now()); err != nil {
 			return err
 		}
 	}
 
+	// The check of a changed table's cache reads the new ids. That may wait for a lock, which must not hold up the other caches.
+	hasChanged := func(table string) bool { return slices.Contains(changed, table) }
 	ids := map[string]origin{}
 	for name, spec := range specs {
 		ids[name] = originOf(storage, spec)
+		if hasChanged(outboxTable) || slices.ContainsFunc(spec.Tables(), hasChanged) {
+			ids[name] = origin{} // it differs from the ids of every check
+		}
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := c.ddlLooks[source]
-	if !maps.Equal(t.ids, ids) {
+	if len(changed) > 0 || !maps.Equal(t.ids, ids) {
 		c.Nudge()
 	}
 	t.ids, t.idsReadAt = ids, time.Now()

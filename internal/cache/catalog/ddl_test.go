@@ -31,9 +31,9 @@ func (o *countedOutbox) BegunDDL(ctx context.Context) (mysql.DDLCount, time.Time
 	return o.OutboxSource.BegunDDL(ctx)
 }
 
-func (o *countedOutbox) IsCurrent(ctx context.Context, reading mysql.Storage, tables []string) bool {
+func (o *countedOutbox) ChangedSince(ctx context.Context, reading mysql.Storage, tables []string) ([]string, bool) {
 	o.comparisons.Add(1)
-	return o.OutboxSource.IsCurrent(ctx, reading, tables)
+	return o.OutboxSource.ChangedSince(ctx, reading, tables)
 }
 
 func (o *countedOutbox) TriggerVersions(ctx context.Context) (map[string]bool, error) {
@@ -327,7 +327,7 @@ func TestDDL_ThatStillWaitsHoldsUpNoLookAndHidesNoOther(t *testing.T) {
 		return certain.Tables == 1
 	})
 
-	readings, comparisons := c.counted.readings.Load(), c.counted.comparisons.Load()
+	comparisons := c.counted.comparisons.Load()
 	c.awaitLook()
 	if got := c.counted.comparisons.Load() - comparisons; got != 0 || !c.isChecked() {
 		t.Errorf("beside a waiting TRUNCATE, a look has read the ids %d times, and the cache is checked: %t", got, c.isChecked())
@@ -335,7 +335,7 @@ func TestDDL_ThatStillWaitsHoldsUpNoLookAndHidesNoOther(t *testing.T) {
 
 	c.exec("TRUNCATE t")
 	c.checks.LookForDDL("s", time.Now())
-	harness.Until(t, "a look reads the ids", func() bool { return c.counted.readings.Load() > readings })
+	harness.Until(t, "a look compares the ids", func() bool { return c.counted.comparisons.Load() > comparisons })
 	c.check(backup.Rollback())
 	c.check(<-truncated)
 	c.awaitLook()
@@ -372,7 +372,8 @@ func TestDDL_OfOtherTablesHoldsUpNoLookWhileAnAlterWaits(t *testing.T) {
 	t.Parallel()
 	dsn := services.Own(t).MySQLDSN
 	c := newCheckedCache(t, dsn)
-	c.exec("CREATE TABLE staging (id INT PRIMARY KEY)", "CREATE TABLE other (id INT PRIMARY KEY)")
+	c.exec("CREATE TABLE staging (id INT PRIMARY KEY)", "CREATE TABLE other (id INT PRIMARY KEY)", "CREATE TABLE e (id INT PRIMARY KEY)")
+	c.state.Must(t, fsm.PutMapping{Name: "e", Source: "s", Target: "c", Table: "e", Spec: []byte(`{"source":"s","table":"e","way":"outbox"}`)})
 	c.serveLooks()
 	c.awaitLook()
 	c.exec("OPTIMIZE TABLE quiesce_outbox") // the next check must serve the look, although it has found other ids
@@ -392,10 +393,12 @@ func TestDDL_OfOtherTablesHoldsUpNoLookWhileAnAlterWaits(t *testing.T) {
 		return services.Value[int](t, db, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for table metadata lock'") > 0
 	})
 
-	c.exec("TRUNCATE staging")
-	c.awaitLook()
-	if !c.isChecked() {
-		t.Error("after the TRUNCATE of another table, the cache no longer counts as checked")
+	for _, statement := range []string{"TRUNCATE staging", "ALTER TABLE e FORCE"} { // e is the table of another cache
+		c.exec(statement)
+		c.awaitLook()
+		if !c.isChecked() {
+			t.Errorf("after %s, the cache no longer counts as checked", statement)
+		}
 	}
 
 	c.check(backup.Rollback())
@@ -495,12 +498,12 @@ func TestDDL_IsToldApartForNamesThatTheServerEncodes(t *testing.T) {
 		reading, err := c.outbox.Storage(t.Context())
 		c.check(err)
 		c.exec("TRUNCATE t")
-		if !c.outbox.IsCurrent(t.Context(), reading, []string{table}) {
+		if changed, isKnown := c.outbox.ChangedSince(t.Context(), reading, []string{table}); !isKnown || len(changed) > 0 {
 			t.Errorf("the id of %s is not current after the TRUNCATE of another table", table)
 		}
 
 		c.exec("TRUNCATE `" + table + "`")
-		if c.outbox.IsCurrent(t.Context(), reading, []string{table}) {
+		if changed, isKnown := c.outbox.ChangedSince(t.Context(), reading, []string{table}); isKnown && len(changed) == 0 {
 			t.Errorf("the id of %s is still current after its TRUNCATE", table)
 		}
 	}

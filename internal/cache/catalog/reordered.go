@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -12,7 +13,7 @@ import (
 // explains the table's new time of creation. The stored order of the columns still shows it.
 
 // causeReordered is why a cache needs a repair that also looks for keys without a row.
-const causeReordered = "its table's columns have changed places while no leader was watching"
+const causeReordered fsm.Cause = "its table's columns have changed places while no leader was watching"
 
 // mayHaveMisread reports whether capture may have read a mapping's keys from the wrong columns before this leader's first check.
 func (c *TableChecks) mayHaveMisread(name string, spec mapping.Spec, was, is []mapping.Column) bool {

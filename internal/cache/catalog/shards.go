@@ -273,13 +273,18 @@ func (c *TableChecks) compareShards(ctx context.Context, record fsm.Mapping, spe
 	if sameColumns && slices.Equal(fit.Misfits, record.Misfits) {
 		return nil, nil
 	}
-	found := new(observe.Shards(record, columns, fit.Misfits))
+
+	var harm fsm.Harm
 	if !sameColumns && fit.Need != "" {
-		found.Need = fsm.CauseDescribed.With("the tables changed: " + fit.Need)
-		found.KeepsRows = fit.KeepsKeys && fit.Inactive == "" // the rows of a shard without a key column were not read
+		harm = fsm.CauseDescribed.With("the tables changed: " + fit.Need).AsNeed()
+		if fit.KeepsKeys && fit.Inactive == "" { // the rows of a shard without a key column were not read
+			harm.Damage = fsm.OfMigration
+		}
 	}
+
+	found := observe.Shards(record, columns, fit.Misfits).WithNeed(harm)
 	found.Inactive = inactive
-	return found, nil
+	return &found, nil
 }
 
 // observeShards is [TableChecks.observe] for a sharded mapping. Its reader lists the tables, but a TRUNCATE does not show in that list.

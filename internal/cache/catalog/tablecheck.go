@@ -48,7 +48,7 @@ type checkedTriggers interface {
 	ListTriggers(ctx context.Context) (mysql.TriggerList, error)
 	Triggers(ctx context.Context, list mysql.TriggerList, spec mysql.TriggerSpec) (mysql.TriggerState, error)
 	Storage(ctx context.Context) (mysql.Storage, error)
-	IsCurrent(ctx context.Context, reading mysql.Storage, tables []string) bool
+	ChangedSince(ctx context.Context, reading mysql.Storage, tables []string) (changed []string, isKnown bool)
 	BegunDDL(ctx context.Context) (begun mysql.DDLCount, since time.Time, err error)
 	RunningDDL(ctx context.Context) (possible, certain mysql.DDLCount, err error)
 	TriggerVersions(ctx context.Context) (map[string]bool, error)
@@ -301,22 +301,22 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 		return nil, is, nil
 	}
 
-	found := &fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Columns: columns, Changed: changed, Need: changed}
+	harm := changed.AsNeed()
 	if changed == "" && followed.Need != "" {
-		found.Need = fsm.CauseTableChanged.With(followed.Need)
-		found.KeepsRows = followed.KeepsKeys && spec.Way == mapping.WayBinlog // capture judges what else the migration has done
-		if record.Inactive != "" && !found.KeepsRows {
-			found.Need = fsm.CauseReactivated.Cause()
+		harm = fsm.CauseTableChanged.With(followed.Need).AsNeed()
+		switch {
+		case followed.KeepsKeys && spec.Way == mapping.WayBinlog: // capture judges what else the migration has done
+			harm.Damage = fsm.OfMigration
+		case record.Inactive != "":
+			harm = fsm.CauseReactivated.Cause().AsNeed()
 		}
 	}
-
-	seeksNoOrphans := found.Need == "" || found.KeepsRows
-	if seeksNoOrphans && c.mayHaveMisread(record.Name, spec, was, is) {
-		found.Need, found.KeepsRows = causeReordered, false
+	if !harm.Damage.Has(fsm.DamageRowsGone) && c.mayHaveMisread(record.Name, spec, was, is) {
+		harm = causeReordered.AsNeed()
 	}
 
-	found.Inactive = inactive
-	return found, is, nil
+	found := fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Columns: columns, Changed: changed, Inactive: inactive}
+	return new(found.WithNeed(harm)), is, nil
 }
 
 // storedAfter returns the columns of a mapping after a change of its table, and what the mapping no longer follows.

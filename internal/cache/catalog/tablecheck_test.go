@@ -46,8 +46,10 @@ func (*tableWorld) RunningDDL(context.Context) (possible, certain mysql.DDLCount
 	return possible, certain, nil
 }
 
-func (*tableWorld) Storage(context.Context) (mysql.Storage, error)           { return mysql.Storage{}, nil }
-func (*tableWorld) IsCurrent(context.Context, mysql.Storage, []string) bool  { return false }
+func (*tableWorld) Storage(context.Context) (mysql.Storage, error) { return mysql.Storage{}, nil }
+func (*tableWorld) ChangedSince(context.Context, mysql.Storage, []string) ([]string, bool) {
+	return nil, false
+}
 func (*tableWorld) TriggerVersions(context.Context) (map[string]bool, error) { return nil, nil }
 func (*tableWorld) Fingerprint(context.Context) (string, error)              { return "", nil }
 

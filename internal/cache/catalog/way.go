@@ -378,6 +378,7 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 		command.Need = "the table quiesce_outbox was truncated, restored or rebuilt, and may have lost changes"
 	}
 
+	command = command.WithNeed(command.Need.AsNeed())
 	if found.outbox != was.outbox {
 		command.OutboxID = &found.outbox
 	}

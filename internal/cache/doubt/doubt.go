@@ -28,7 +28,7 @@ func recordOf(s *fsm.State, m fsm.Mapping) Record {
 // IsInDoubt reports whether the state has a gap or an unrepaired finding of a cache, which a reconciliation of its whole table ends.
 func IsInDoubt(s *fsm.State, m fsm.Mapping) bool {
 	r := recordOf(s, m)
-	hasGap := m.Miss != nil && !LacksKeys(m)
+	hasGap := m.Miss.Damage().Has(fsm.DamageMissed | fsm.DamageOrphansLeft)
 	return hasGap || m.Spotted != nil || LeftUnrepaired(m.Compared, r.Spec) || r.AbandonedWrongKeys()
 }
 
@@ -46,7 +46,7 @@ func CoversDoubts(s *fsm.State, p fsm.Reconciliation) bool {
 // the whole table, or the keys of a shard for which the cache has no room.
 func (r *Record) HasInvisibleGap() bool {
 	m := r.Mapping
-	if m.Miss == nil || HasOrphansLeft(m) || LacksKeys(m) {
+	if !HasMissedChanges(m) {
 		return false
 	}
 	return r.Spec.HasTableKeys() || (m.Sharded() && r.State.ShardRoom(m.Name) == 0)
@@ -110,7 +110,7 @@ func (r *Record) hasRepairedRows(p fsm.Reconciliation) bool {
 
 // InheritedMiss returns why the keys of a mapping will still be wrong under its next revision, or nil. A new revision forgets the
 // comparisons of the former one.
-func InheritedMiss(s *fsm.State, m fsm.Mapping) *fsm.Miss {
+func InheritedMiss(s *fsm.State, m fsm.Mapping) *fsm.InheritedMiss {
 	r := recordOf(s, m)
 	compared := LeftUnrepaired(m.Compared, r.Spec)
 	spotted := m.Spotted != nil && !MayBeForeign(m.Spotted.Class, r.Spec)
@@ -118,13 +118,13 @@ func InheritedMiss(s *fsm.State, m fsm.Mapping) *fsm.Miss {
 
 	switch {
 	case m.Miss != nil:
-		return m.Miss
+		return &fsm.InheritedMiss{Cause: m.Miss.Cause, Orphans: m.Miss.Damage().Has(fsm.DamageOrphans)}
 	case compared && (m.Compared.OrphansLeft > 0 || m.Compared.OrphansUnseen), spotted && m.Spotted.Class == spot.ClassOrphan:
 		return InheritedOrphans()
 	case r.LeavesOrphans(r.Abandoned), interrupted && r.LeavesOrphans(r.Unfinished):
 		return InheritedOrphans()
 	case compared, spotted, interrupted, r.AbandonedWrongKeys():
-		return &fsm.Miss{Cause: fsm.CauseInherited.Cause()}
+		return &fsm.InheritedMiss{Cause: fsm.CauseInherited.Cause()}
 	}
 	return nil
 }

@@ -13,25 +13,23 @@ import (
 // This file has the gaps that a delivery or a reconciliation logs for a single key.
 
 // KeysLeftOut returns the command that logs that a key of a cache was not added for lack of memory. It returns nil if keys of the
-// cache may be absent, or if its record has a miss that says so or must not be replaced.
+// cache may be absent, or if its record already says so.
 func KeysLeftOut(log leader.Log, name string) (command fsm.Command) {
 	log.View(func(s *fsm.State) {
 		m, _ := s.Mapping(name)
-		running, _ := s.Unfinished(name)
-		seeksOrphans := HasOrphansLeft(m) && running.IsAutomatic() && running.Orphans // it logs that miss again if it finds any
-		wouldEnd := (LacksKeys(m) || seeksOrphans) && m.Miss.Token < running.ID
-		isNews := m.Miss == nil || wouldEnd
-		if isNews && mapping.SpecOf(m.Spec).Fills() {
-			command = observe.Gap(name, fsm.CauseOutOfMemory.Cause())
+		cause := fsm.CauseOutOfMemory.Cause()
+		if s.LacksMiss(name, cause.AsMiss()) && mapping.SpecOf(m.Spec).Fills() {
+			command = observe.Gap(name, cause)
 		}
 	})
 	return command
 }
 
-// LacksKeys reports whether keys of a cache were left out, and nothing else was missed.
-func LacksKeys(m fsm.Mapping) bool {
-	return m.Miss != nil && m.Miss.Cause.Code() == fsm.CauseOutOfMemory
-}
+// LacksKeys reports whether keys of a cache were left out for lack of memory.
+func LacksKeys(m fsm.Mapping) bool { return m.Miss.Damage().Has(fsm.DamageKeysAbsent) }
+
+// HasMissedChanges reports whether a change of a cache was given up.
+func HasMissedChanges(m fsm.Mapping) bool { return m.Miss.Damage().Has(fsm.DamageMissed) }
 
 const shownKeyBytesMax = 80
 
@@ -42,9 +40,7 @@ func KeyOfOtherType(log leader.Log, name, key string) (command fsm.Command) {
 		m, _ := s.Mapping(name)
 		spec := mapping.SpecOf(m.Spec)
 		mayBeCache := spec.Mode == mapping.Invalidate && spec.OnWrongType != mapping.WrongTypeIgnore
-		running, _ := s.Unfinished(name)
-		isNews := m.Miss == nil || (sparedForType(m) && m.Miss.Token < running.ID) // the reconciliation would end that miss
-		if !mayBeCache || !isNews {
+		if !mayBeCache || !s.LacksMiss(name, fsm.CauseOtherType.Cause().AsMiss()) {
 			return
 		}
 
@@ -53,9 +49,4 @@ func KeyOfOtherType(log leader.Log, name, key string) (command fsm.Command) {
 		command = observe.Gap(name, fsm.CauseOtherType.With(detail))
 	})
 	return command
-}
-
-// sparedForType reports whether the last change that a cache has missed is such a key.
-func sparedForType(m fsm.Mapping) bool {
-	return m.Miss != nil && m.Miss.Cause.Code() == fsm.CauseOtherType
 }

@@ -22,10 +22,9 @@ func OccasionOf(s *fsm.State, p fsm.Reconciliation) orphan.Occasion {
 // NextOccasion returns the occasion of the next reconciliation that the leader begins for a cache.
 func NextOccasion(s *fsm.State, name string) orphan.Occasion {
 	m, _ := s.Mapping(name)
-	need, needed := s.NeedOf(name)
+	need, _ := s.NeedOf(name)
 
-	mayHaveLostRows := needed && (!need.LostNoRow() || need.Cause.Code() == fsm.CauseReactivated || need.Cause.Code() == fsm.CauseOrphansLeft)
-	if m.Miss != nil || mayHaveLostRows {
+	if m.Miss != nil || need.Damage().Has(fsm.DamageRowsGone) {
 		return orphan.MissedChanges
 	}
 	return orphan.Routine
@@ -48,24 +47,20 @@ func MayBeForeign(class string, spec mapping.Spec) bool {
 // OrphansLeft returns the command that logs that a cache has keys of deleted rows which it may not remove. The miss ends with a
 // later reconciliation that finds none.
 func OrphansLeft(name string) fsm.Command {
-	return observe.GapWithDeletions(name, fsm.CauseOrphansLeft.Cause())
+	return observe.Gap(name, fsm.CauseOrphansLeft.Cause())
 }
 
 // InheritedOrphans returns the same miss for a cache that takes over keys which Quiesce has written and then not updated.
-func InheritedOrphans() *fsm.Miss {
-	return &fsm.Miss{Cause: fsm.CauseOrphansLeft.Cause(), Orphans: true}
+func InheritedOrphans() *fsm.InheritedMiss {
+	return &fsm.InheritedMiss{Cause: fsm.CauseOrphansLeft.Cause(), Orphans: true}
 }
 
-// HasOrphansLeft reports whether the last gap of a cache is that of [OrphansLeft].
-func HasOrphansLeft(m fsm.Mapping) bool {
-	return m.Miss != nil && m.Miss.Cause.Code() == fsm.CauseOrphansLeft
-}
+// HasOrphansLeft reports whether a cache has the gap of [OrphansLeft].
+func HasOrphansLeft(m fsm.Mapping) bool { return m.Miss.Damage().Has(fsm.DamageOrphansLeft) }
 
 // FollowsMissedChanges reports whether a reconciliation runs because its cache may have missed changes, and so also deletions.
 func FollowsMissedChanges(p fsm.Reconciliation, m fsm.Mapping) bool {
-	onlyAddsKeys := p.Cause.Code() == fsm.CauseFill || p.Cause.Code() == fsm.CauseMemoryFreed
-	hasMiss := m.Miss != nil && (m.Miss.Orphans || !LacksKeys(m))
-	return (p.IsAutomatic() && !onlyAddsKeys) || hasMiss
+	return p.Damage().Has(fsm.DamageMissed|fsm.DamageSpotted) || m.Miss.Damage().Has(fsm.DamageMissed|fsm.DamageOrphans)
 }
 
 // orphansWithoutApprovalMax limits the keys that the repair of a write-through cache deletes without a person.
@@ -74,6 +69,7 @@ const orphansWithoutApprovalMax = 1_000
 // MissedFewDeletions reports whether ordinary deletions explain the keys without a row that an automatic repair has found. If a cache
 // has lost most of its rows, its table may have been truncated by mistake, or its source may be the wrong database.
 func MissedFewDeletions(p fsm.Reconciliation, m fsm.Mapping) bool {
-	missedChanges := p.IsAutomatic() && p.Cause.Code() != fsm.CauseSpotted && p.Shards == "" && FollowsMissedChanges(p, m)
+	mayBeOthers := p.Damage().Has(fsm.DamageSpotted | fsm.DamageOlderKeys)
+	missedChanges := p.IsAutomatic() && !mayBeOthers && p.Shards == "" && FollowsMissedChanges(p, m)
 	return missedChanges && p.Keys.Orphan <= min(orphansWithoutApprovalMax, p.Keys.Matched/2)
 }

@@ -31,7 +31,7 @@ const (
 // missedChanges returns why changes may be missing that no event will bring.
 func (f *Facts) missedChanges(repair Repair) *finding {
 	m := f.Mapping
-	need, needed := f.State.NeedOf(m.Name)
+	need, _ := f.State.NeedOf(m.Name)
 
 	switch {
 	case m.IsBeingRemoved():
@@ -48,7 +48,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return unknown(api.CacheWayBroken, f.Way.Fault, f.Way.Next)
 	case len(f.shards.unfit) > 0:
 		return f.unfitShards()
-	case needed && !need.Surplus:
+	case need.Damage().Has(fsm.DamageStale):
 		return f.needsRepair(need, repair)
 	case f.deadLettersHideKeys():
 		found := f.deadRows()
@@ -56,7 +56,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return found
 	case doubt.LacksKeys(m) && !f.Room.IsFull():
 		return repairing(api.CacheNeedsRepair, explain.Cause(fsm.CauseMemoryFreed.Cause()))
-	case m.Miss != nil && !doubt.LacksKeys(m) && !doubt.HasOrphansLeft(m):
+	case doubt.HasMissedChanges(m):
 		found := unknown(api.CacheChangesMissed, explain.Cause(m.Miss.Cause), f.repairCommand())
 		found.onlyLater = true
 		return f.withReconciliation(found)
@@ -249,8 +249,8 @@ func (f *Facts) spottedOnlyForeign() bool {
 
 // surplus returns that values with a dropped column are being removed. No barrier waits for that.
 func (f *Facts) surplus(repair Repair) *finding {
-	need, _ := f.State.NeedOf(f.Mapping.Name)
-	if !need.Surplus {
+	need, needed := f.State.NeedOf(f.Mapping.Name)
+	if !needed || need.Damage().Has(fsm.DamageStale) {
 		return nil
 	}
 	return f.needsRepair(need, repair)

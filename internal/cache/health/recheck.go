@@ -83,7 +83,7 @@ func (f *Facts) awaitsComparison() bool {
 
 	// The miss of a sharded cache may concern a table that it has no room for, which no comparison would see.
 	if m.Miss != nil {
-		mayConcernUnseenTable := m.Sharded() && !doubt.HasOrphansLeft(m)
+		mayConcernUnseenTable := m.Sharded() && doubt.HasMissedChanges(m)
 		return !mayConcernUnseenTable && !f.HasInvisibleGap()
 	}
 	hasUncomparableRows := m.Compared != nil && m.Compared.NotComparable > 0 && f.Spec.Mode != mapping.Invalidate

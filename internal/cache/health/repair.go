@@ -93,13 +93,16 @@ func (f *Facts) repairOfSpotted() fsm.Command {
 	removesOrphans := f.Found.Orphans && f.Spec.OwnsPrefix && (schedule.Orphans || f.Spec.Mode == mapping.Invalidate)
 	wrongRows := len(f.Found.Rows) > 0
 
+	// A known cause probably explains the finding, which would only make its repair ask a person. What is left afterwards is found again.
+	_, isNeeded := f.State.NeedOf(f.Mapping.Name)
+	wantsRepair := removesOrphans || (wrongRows && f.Found.Many)
+
 	switch {
-	case beingRepaired:
+	case beingRepaired, wantsRepair && isNeeded:
 		return nil
-	case removesOrphans, wrongRows && f.Found.Many:
-		if f.Spec.Mode == mapping.Invalidate {
-			return observe.ComparisonNeeded(f.Mapping.Name, fsm.CauseSpotted.Cause())
-		}
+	case wantsRepair && f.Spec.Mode == mapping.Invalidate:
+		return observe.Harmed(f.Mapping.Name, fsm.CauseSpotted.Cause().Does(fsm.OfWrongValues))
+	case wantsRepair:
 		return observe.RepairNeeded(f.Mapping.Name, fsm.CauseSpotted.Cause())
 	case wrongRows:
 		return fsm.EventsOf(f.Found.Rows)
@@ -118,7 +121,7 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 	case need.Fill != 0 && need.Reconciliation == 0 && !f.Follows:
 		// A row that changed between its reading and the moment from which changes arrive would stay stale.
 		return Repair{AwaitsChanges: true}
-	case running && p.Routine && !need.Routine && p.Removals == fsm.TokenMax && f.Spec.Mode != mapping.Invalidate:
+	case running && p.IsApprovedByLeader() && p.Damage().IsRoutine() && !need.Damage().IsRoutine() && f.Spec.Mode != mapping.Invalidate:
 		// It may find keys now whose removal a person has to approve.
 		return Repair{Command: fsm.CancelReconciliation{ID: p.ID}}
 	case unfinished && p.ID == need.Reconciliation:
@@ -166,8 +169,8 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 // once, so it waits like the last repeat of a change, unless it is a fill that only compares. If that takes too long, an early one
 // removes what is stale by now, and the need stays.
 func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
-	invalidates := f.Spec.Mode == mapping.Invalidate && removesUnchecked(need)
-	onlyCompares := isOnlyFill(need) && !invalidates
+	invalidates := f.Spec.Mode == mapping.Invalidate && need.Damage().Has(fsm.DamageUnreadable)
+	onlyCompares := need.Damage().IsOnlyFill() && !invalidates
 	// Count from the latest cause, because a transaction that began after the first one may still read rows from before the latest.
 	latest := max(need.Since, need.Latest)
 	if f.Spec.RepeatAfter() == 0 || onlyCompares || f.Horizon.Earlier > latest {
@@ -177,14 +180,6 @@ func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
 	overdue := f.since(max(need.Since, need.Early)) > tempo.Of(f.Spec.RepeatAfter()+mapping.OverdueAfter)
 	early = overdue && latest >= need.Early
 	return early, early
-}
-
-// isOnlyFill reports whether somebody has asked for a fill, and nothing else has happened.
-func isOnlyFill(need fsm.Need) bool { return need.Fill != 0 && need.Cause.Code() == fsm.CauseFill }
-
-// removesUnchecked reports whether the repair of an adopted cache also removes the keys that it cannot compare.
-func removesUnchecked(need fsm.Need) bool {
-	return !need.FillOptions.RowsOnly || need.FillOptions.Unchecked
 }
 
 // whyPostponed returns why the earlier reconciliations of a cache make the next one wait, or "".
@@ -209,7 +204,7 @@ func (f *Facts) whyPostponed(need fsm.Need) string {
 	}
 
 	why := "the cache has needed many repairs lately"
-	if need.Cause.Code() == fsm.CauseSpotted {
+	if need.Damage().Has(fsm.DamageSpotted) {
 		why = "its keys become stale again after each repair, as if another program wrote them"
 	}
 	if last.Reason != "" {
@@ -237,14 +232,10 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 	options.ConfirmMs = f.policy.ConfirmMs
 	options.Fill = f.fills(need)
 
-	if need.FillOptions.RowsOnly {
-		options.Orphans = need.Cause.Code() == fsm.CauseSpotted && f.Spec.OwnsPrefix
-	}
-	if !removesUnchecked(need) {
+	damage := need.Damage()
+	options.Orphans = damage.Has(fsm.DamageOrphans) || (damage.Has(fsm.DamageSpotted) && f.Spec.OwnsPrefix)
+	if !damage.Has(fsm.DamageUnreadable) {
 		options.Mode = fsm.ReconciliationRewrite // in mode invalidate, it leaves the keys alone that it cannot compare
-	}
-	if need.OnlyNewShards {
-		options.Orphans = false
 	}
 
 	if need.FillOptions.Capped {
@@ -262,8 +253,8 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 // fills reports whether absent keys are expected, so that they are written without a confirmation. Keys that exist are still compared.
 // After a flush, the search for keys without a row stays too, because somebody may load older data at any time before it.
 func (f *Facts) fills(need fsm.Need) bool {
-	hasLostKeys := f.Spec.Fills() && need.Cause.Code() == fsm.CauseFlushed
-	return (need.Fill != 0 || need.OnlyNewShards || hasLostKeys) && f.Spec.Mode == mapping.WriteThrough
+	hasLostKeys := f.Spec.Fills() && need.Damage().Has(fsm.DamageEmptied)
+	return (need.Fill != 0 || need.IsForNewShards() || hasLostKeys) && f.Spec.Mode == mapping.WriteThrough
 }
 
 func (f *Facts) addsKeys(need fsm.Need) bool { return f.Spec.Fills() || f.fills(need) }

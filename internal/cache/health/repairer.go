@@ -94,6 +94,8 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 	maps.DeleteFunc(r.starts, func(_ string, s starts) bool { return time.Since(s.last) > startsWindow })
 	r.mu.Unlock()
 
+	r.joinCauses(ctx)
+
 	var commands []fsm.Command
 	r.view(func(v view) {
 		names, freeSlots := candidates(v.State)
@@ -128,6 +130,22 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 
 	r.recheckIfDue(ctx)
 	return waiting
+}
+
+// joinCauses turns on the rules of [fsm.Damage] once the cluster has a cache. It waits for the end of an upgrade, which the command
+// would otherwise finish.
+func (r *Repairer) joinCauses(ctx context.Context) {
+	isDue := false
+	r.Log.View(func(s *fsm.State) {
+		s.Mappings("", func(fsm.Mapping) bool {
+			isDue = !s.JoinsCauses()
+			return false
+		})
+	})
+
+	if command := (fsm.JoinCauses{}); isDue && r.Log.Level() >= (fsm.Op{Command: command}).Level() {
+		_, _ = r.propose(ctx, command) // after an error, the next step tries again
+	}
 }
 
 // RepairSpotted is told of the differences that a spot check has confirmed, and returns what was done about them.

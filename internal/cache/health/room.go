@@ -25,7 +25,7 @@ func (f *Facts) outOfMemory() *finding {
 		return nil
 	}
 	const rest = "; existing keys stay in sync, and the others are added when you give Redis more memory"
-	return different(api.CacheTargetFull, explain.Cause(f.Mapping.Miss.Cause)+rest, "")
+	return different(api.CacheTargetFull, explain.Cause(fsm.CauseOutOfMemory.Cause())+rest, "")
 }
 
 // memoryNote returns what a full target means for a cache whose readers expect keys to be absent, or "".

@@ -7,39 +7,45 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-// RepairNeeded records that any key of a cache may be stale.
-func RepairNeeded(cache string, cause fsm.Cause) fsm.ObserveTable {
-	return fsm.ObserveTable{Mapping: cache, Need: cause}
+// Harmed records that a cache needs a repair for some damage.
+func Harmed(cache string, harm fsm.Harm) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: cache}.WithNeed(harm)
 }
 
-// ComparisonNeeded is [RepairNeeded] for stale keys that a comparison finds, so that no key is deleted unchecked.
-func ComparisonNeeded(cache string, cause fsm.Cause) fsm.ObserveTable {
-	return fsm.ObserveTable{Mapping: cache, Need: cause, OnlyWrong: true}
+// RepairNeeded is [Harmed] with the usual damage of a cause.
+func RepairNeeded(cache string, cause fsm.Cause) fsm.ObserveTable {
+	return Harmed(cache, cause.AsNeed())
 }
 
 // RefillNeeded records that the keys of some rows were invalidated instead of written. That loses no row, so it causes no question.
-func RefillNeeded(cache string, cause fsm.Cause) fsm.ObserveTable {
-	return fsm.ObserveTable{Mapping: cache, Need: cause, Overflow: true, KeepsRows: true, Fill: true}
-}
-
-// RepeatsLeftOut records that some changes get no second delivery, so that a repair must look for the values of slow readers.
-func RepeatsLeftOut(cache string) fsm.ObserveTable {
-	return fsm.ObserveTable{Mapping: cache, Need: fsm.CauseRepeatsFull.Cause(), Overflow: true}
+// If keys of the cache may be absent, they stay so, because a backfill would copy the whole table.
+func RefillNeeded(cache string, spec mapping.Spec, cause fsm.Cause) fsm.ObserveTable {
+	command := Harmed(cache, cause.Does(fsm.OfUpdates))
+	command.Fill = spec.Fills()
+	return command
 }
 
 // Gap records that a change was not delivered.
 func Gap(cache string, cause fsm.Cause) fsm.ObserveTable {
-	return fsm.ObserveTable{Mapping: cache, Miss: cause}
+	return fsm.ObserveTable{Mapping: cache}.WithMiss(cause.AsMiss())
 }
 
 // GapWithDeletions is [Gap] for changes that may have deleted rows.
 func GapWithDeletions(cache string, cause fsm.Cause) fsm.ObserveTable {
-	return fsm.ObserveTable{Mapping: cache, Miss: cause, Overflow: true}
+	command := Gap(cache, cause)
+	command.MissDamage |= fsm.DamageOrphans
+	return command
 }
 
 // Overflow records that changes were left out of a full outbox, and that a repair must take their place.
 func Overflow(cache string, cause fsm.Cause) fsm.ObserveTable {
-	return fsm.ObserveTable{Mapping: cache, Need: cause, Miss: cause, Overflow: true}
+	return GapWithDeletions(cache, cause).WithNeed(cause.Does(fsm.OfDeletions))
+}
+
+// Misspelled records a key without an expiry that no change of its row invalidates, or with "" that there is none any more. It is refused
+// if the record has changed since.
+func Misspelled(record fsm.Mapping, key string) fsm.ObserveTable {
+	return fsm.ObserveTable{Mapping: record.Name, Index: record.Index, Changed: record.Changed, Misspelled: &key}
 }
 
 // SpotCheck records the wrong key that a spot check has found. One without a key withdraws the last finding.
@@ -55,7 +61,7 @@ func HadOutbox(cache string) fsm.ObserveTable {
 // OutboxReturned is [RepairNeeded] for an outbox table that was created anew. It forgets the former table, so that the new one causes
 // no second repair.
 func OutboxReturned(cache string, cause fsm.Cause) fsm.ObserveTable {
-	return fsm.ObserveTable{Mapping: cache, Need: cause, OutboxID: new(string)}
+	return fsm.ObserveTable{Mapping: cache, OutboxID: new(string)}.WithNeed(cause.AsNeed())
 }
 
 // Origin records where the changes of a cache come from.

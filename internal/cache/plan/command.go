@@ -99,10 +99,10 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 }
 
 // repairsSurplus reports whether the values with a dropped column are about to be invalidated. That repair compares all rows too, and
-// a fill would turn it into one for missed changes, which asks about keys without a row.
+// unlike a fill, it holds up no barrier.
 func repairsSurplus(s *fsm.State, name string) bool {
 	need, _ := s.NeedOf(name)
-	return need.Surplus
+	return need.Damage() == fsm.OfDroppedColumn
 }
 
 // leaveToFill removes from a backlog what the fill of the new revision repairs anyway.

@@ -40,6 +40,7 @@ func NewStill(node string) *Log { return begin(node, time.Time{}) }
 func begin(node string, at time.Time) *Log {
 	l := &Log{began: at, state: fsm.New(), watches: map[*watch]struct{}{}}
 	l.apply(fsm.Op{Command: fsm.TermStart{Node: node}})
+	l.apply(fsm.Op{Command: fsm.JoinCauses{}}) // as a leader does for its first cache
 	return l
 }
 
