@@ -71,7 +71,7 @@ lifecycle: ## do to caches what happens to them in life, by triggers and by the 
 lifecycle-random: ## play 200 random events on caches of several shapes, as many of an operator, 66 on busy tables that a barrier judges, and migrations, restores and odd texts on sites that spell their own keys, in eight to thirteen minutes; LIFECYCLE='-seed 7' repeats a run, and '-only site:' plays only the sites; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) cache/lifecycle -random 200 $(LIFECYCLE)
 
-ordinary: ## play everyday events on the caches of two teams, and count their harm, in about twenty minutes; ORDINARY='-seed 7' repeats a run; the last line is JSON
+ordinary: ## play everyday events on the caches of two teams, and pairs of them, and count their harm, in about twenty-five minutes; ORDINARY='-only pair:' for the pairs; ORDINARY='-seed 7' repeats a run; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) cache/ordinary $(ORDINARY)
 
 chaos-sync: ## check the cache while nodes, applications, MySQL and Redis are killed and paused, for DURATION (default 10m); SEED repeats a run

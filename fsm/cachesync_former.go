@@ -37,10 +37,15 @@ type Residue struct {
 	// With these, the mapping recognizes the earlier values of deleted rows as its own.
 	Lacks       []string `cbor:"3,keyasint,omitempty" json:",omitempty"`
 	OtherExpiry bool     `cbor:"4,keyasint,omitempty" json:",omitempty"`
+
+	// OtherFormat means that a migration has changed the format of values that readers fill, so they have stored the former one.
+	OtherFormat bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
 }
 
 // IsZero reports whether the keys can have nothing from earlier mappings.
-func (r Residue) IsZero() bool { return len(r.Fields)+len(r.Types)+len(r.Lacks) == 0 && !r.OtherExpiry }
+func (r Residue) IsZero() bool {
+	return len(r.Fields)+len(r.Types)+len(r.Lacks) == 0 && !r.OtherExpiry && !r.OtherFormat
+}
 
 // Succession says how a new revision of a mapping relates to the keys that Quiesce has written before.
 type Succession struct {

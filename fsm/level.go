@@ -55,7 +55,27 @@ func levelIf(isSet bool) int {
 
 func (c PutCache) level() int { return c.Mapping.level() }
 
-func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin) }
+func (c PutCache) reduced() Command {
+	c.Mapping = c.Mapping.withoutOtherFormat()
+	return c
+}
+
+func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin || c.hasOtherFormat()) }
+
+func (c PutMapping) reduced() Command { return c.withoutOtherFormat() }
+
+func (c PutMapping) hasOtherFormat() bool {
+	return c.Succession != nil && c.Succession.Residue != nil && c.Succession.Residue.OtherFormat
+}
+
+func (c PutMapping) withoutOtherFormat() PutMapping {
+	if c.hasOtherFormat() {
+		c.Succession = new(*c.Succession)
+		c.Succession.Residue = new(*c.Succession.Residue)
+		c.Succession.Residue.OtherFormat = false
+	}
+	return c
+}
 
 func (JoinCauses) level() int { return Level }
 

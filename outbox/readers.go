@@ -35,6 +35,9 @@ func (d *delivery) keepReadersForms(ctx context.Context, rendered []*item, write
 		}
 
 		for i, o := range batch {
+			if rule.MaySharePastFormat(held[i]) {
+				continue
+			}
 			if held[i].Type == mapping.TypeNone || examiner.OfReaders(o.item.tuple, o.item.row, held[i]) {
 				*o.write = mapping.Write{Key: o.write.Key, Guard: o.write.Guard, Op: mapping.OpDel, Only: rule.Removes()}
 			}

@@ -9,6 +9,8 @@ type Residue struct {
 
 	Lacks       []string // fields that the values have gained
 	OtherExpiry bool     // the keys have gained or lost their expiry
+
+	OtherFormat bool // a migration has changed the format of the values
 }
 
 // withResidue returns a mapping that takes the residue for a difference, never shows it, and removes it with each write.
@@ -19,7 +21,21 @@ func (m *Mapping) withResidue(r *Residue) *Mapping {
 	clearing.formerTypes = r.Types
 	clearing.addedFields = r.Lacks
 	clearing.hadOtherExpiry = r.OtherExpiry
+	clearing.hadOtherFormat = r.OtherFormat
 	return &clearing
+}
+
+// MaySharePastFormat reports whether a hash has fields of other programs beside the mapping's, whose format a migration has changed since.
+// It then looks like a value in a reader's own format, but must be rewritten and not deleted.
+func (m *Mapping) MaySharePastFormat(held Actual) bool {
+	if !m.hadOtherFormat {
+		return false
+	}
+
+	own := m.Fields()
+	isOwn := func(f Field) bool { return slices.Contains(own, f.Name) }
+	isOthers := func(f Field) bool { return !isOwn(f) }
+	return slices.ContainsFunc(held.Fields, isOwn) && slices.ContainsFunc(held.Fields, isOthers)
 }
 
 // Fields returns the names of the members or fields that Quiesce may have written into the mapping's keys.

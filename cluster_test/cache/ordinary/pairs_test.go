@@ -116,10 +116,22 @@ func playPair(t *testing.T, p pair) (neededPerson, leftWrongKey bool) {
 		t.Log("the first repair has ended before the second event")
 	}
 
-	status, isCurrent := w.awaitCalmOrQuestion(name)
+	// A barrier does not promise that a key exists, so the leader has some time to notice a flush. A stale key counts at once.
+	var status api.Cache
+	var isCurrent bool
+	var report oracle.Report
 	rows := oracle.Mapping{Table: name, ID: "id", Columns: []oracle.Column{{Name: "id", Number: true}, {Name: "title"}}, Prefix: name + ":"}
-	report, err := oracle.Compare(t.Context(), w.db, services.GoRedis(w.redis), rows)
-	w.must(err)
+	for began := time.Now(); ; time.Sleep(time.Second) {
+		status, isCurrent = w.awaitCalmOrQuestion(name)
+
+		var err error
+		report, err = oracle.Compare(t.Context(), w.db, services.GoRedis(w.redis), rows)
+		w.must(err)
+		hasStaleKey := slices.ContainsFunc(report.Differences, func(d oracle.Difference) bool { return d.Have != "" })
+		if hasStaleKey || len(report.Differences) == 0 || time.Since(began) > personNeededAfter {
+			break
+		}
+	}
 
 	if neededPerson = !isCurrent && !p.isShared; neededPerson {
 		t.Errorf("the cache needs a person: %s", status.Why)

@@ -3,6 +3,7 @@ package ordinary
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -88,7 +89,9 @@ func TestWaitingCache_InvalidatesChangedRowsAndFillsAgain(t *testing.T) {
 				for name := range waitingCaches {
 					w.awaitCurrent(name)
 				}
-				w.expectKept(keysOf(1, moved+10, 5)...)
+				mayBeAbsent := func(key string) bool { return round == 0 && strings.HasPrefix(key, "expiring:") } // a rollback does not fill it
+				w.expectKept(slices.DeleteFunc(keysOf(1, moved+10), mayBeAbsent)...)
+				w.expectKept(keysOf(5)...)
 				w.expectGone(keysOf(gone, moved)...)
 			}
 
@@ -102,21 +105,35 @@ func TestWaitingCache_InvalidatesChangedRowsAndFillsAgain(t *testing.T) {
 	}
 }
 
-func TestWaitingCache_ThatReadersFillLeavesThemNoPartOfAHash(t *testing.T) {
+func TestWaitingCache_ThatReadersFillKeepsOtherFieldsAlsoInItsNewFormat(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
 	w := newWorld(t, size{nodes: 1, withoutSpotChecks: true})
 	w.exec("CREATE TABLE goods (id INT PRIMARY KEY, price INT)")
-	w.exec("INSERT INTO goods VALUES (1, 5), (2, 5)")
-	w.declare("goods: {key: 'goods:{id}', mode: write_through_if_present, encoding: hash}")
-	w.redis.Do("HSET", "goods:1", "id", "1", "price", "5", "label", "5 euros")
-	w.redis.Do("HSET", "goods:2", "id", "2", "price", "5")
+	w.exec("INSERT INTO goods VALUES (1, 5), (2, 5), (3, 5)")
+	const entry = "goods: {key: 'goods:{id}', mode: write_through_if_present, encoding: hash}"
+	w.declare(entry)
+	w.redis.Do("HSET", "goods:1", "id", "1", "price", "5", "views", "12")
+	w.redis.Do("HSET", "goods:2", "id", "2", "price", "5", "views", "12")
+	w.redis.Do("HSET", "goods:3", "ID", "3", "Price", "5") // the harmless twin: a reader's own format
+	expectHash := func(key, want string) {
+		t.Helper()
+		if got := fmt.Sprint(w.redis.HGetAll(key)); got != want {
+			t.Errorf("%s is %s, want %s", key, got, want)
+		}
+	}
 
 	w.exec("ALTER TABLE goods MODIFY price DECIMAL(9,2)")
 	w.awaitReason("goods", api.CacheTableChanged)
-	w.exec("UPDATE goods SET price = 6 WHERE id = 1")
-	w.awaitGone("goods:1")
-	w.expectKept("goods:2")
+	w.exec("UPDATE goods SET price = 6 WHERE id IN (1, 3)")
+	w.expectFalseBarrier("goods", "while it waits")
+	expectHash("goods:1", "map[id:1 price:5 views:12]")
+
+	w.declare(entry)
+	w.awaitCurrent("goods")
+	expectHash("goods:1", "map[id:1 price:6.00 views:12]")
+	expectHash("goods:2", "map[id:2 price:5.00 views:12]")
+	w.expectGone("goods:3")
 }
 
 func TestWaitingShard_InvalidatesChangedRowsAndSparesOtherFields(t *testing.T) {

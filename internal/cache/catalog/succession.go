@@ -68,6 +68,8 @@ func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Success
 		}
 	}
 
+	hasMigrated := present.Changed != "" || len(present.Misfits) > 0 || (present.Residue != nil && present.Residue.OtherFormat)
+	residue.OtherFormat = hasMigrated && planned.InvalidatesOthersFields()
 	residue.Fields = without(residue.Fields, planned.Fields())
 	residue.Types = without(residue.Types, planned.Types())
 	if planned.NeedsRow() && !residue.IsZero() {
