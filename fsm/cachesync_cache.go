@@ -97,6 +97,9 @@ func (c PutCache) requestFill(s *cachesync, existed bool) {
 	need.Since, need.Index = s.counters.Now, s.nextRevision()
 	need.Fill = need.Index
 	need.FillOptions = FillOptions{RowBytes: c.Options.RowBytes, Capped: c.Options.Capped}
+	if need.Cause.Code() == CauseTableChanged { // its words ask for the declaration that has just arrived
+		need.Cause = fill.Cause
+	}
 	s.needs.set(need.Mapping, need)
 }
 

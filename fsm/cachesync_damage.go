@@ -16,8 +16,8 @@ const (
 	DamageProven      // ordinary writes explain why rows are gone
 	DamageUnproven    // rows may be gone for a reason that no log shows
 	DamageDropped     // the whole database was dropped, so all its former rows are certainly gone
-	DamageOtherServer // MySQL or Redis may be another server, with other data
-	DamageOlderKeys   // Redis had keys without a row before the cache existed
+	DamageOtherServer // MySQL may be another server, with other data
+	DamageOlderKeys   // Redis had keys without a row before any cause could explain them
 
 	DamageKeysAbsent  // some rows lack their keys
 	DamageEmptied     // so many do that the repair writes them without a confirmation
@@ -25,14 +25,17 @@ const (
 	DamageSpotted     // a spot check has found wrong keys, which another program may have written
 	DamageOrphansLeft // a repair has found keys of deleted rows that it may not remove
 	DamageOutbox      // the outbox table was missing
+	DamageByStatement // DDL has removed rows, which also explains a new identity of their table
 )
 
 // These are the usual kinds of harm. A watcher that words a cause itself chooses one of them.
 const (
 	// OfUnknownChanges means that any row may have changed or gone, as after a swap of tables or a gap in the log.
 	OfUnknownChanges = missedChanges | DamageRowsGone | DamageUnproven
-	// OfDeletions means that ordinary writes have changed or deleted unknown rows, as a TRUNCATE or a cascade does.
+	// OfDeletions means that ordinary writes have changed or deleted unknown rows, as a cascade does.
 	OfDeletions = missedChanges | DamageRowsGone | DamageProven
+	// OfTruncation means TRUNCATE or DROP PARTITION.
+	OfTruncation = OfDeletions | DamageByStatement
 	// OfUpdates means that ordinary writes have changed unknown rows, and have deleted none.
 	OfUpdates = missedChanges | DamageValues | DamageProven
 	// OfMigration means that values may have changed, but that no row has gone or has got other keys.
@@ -43,7 +46,7 @@ const (
 	OfDroppedDatabase = OfDeletions | DamageDropped
 	// OfWrongValues means that a comparison finds all wrong keys, so that none has to be invalidated unchecked.
 	OfWrongValues = DamageStale | DamageSpotted
-	// OfOtherServer means that a server has restarted or failed over, and may have lost writes.
+	// OfOtherServer means that MySQL has restarted or failed over, and may have lost commits.
 	OfOtherServer = OfUnknownChanges | DamageOtherServer
 	// OfNewShard means that a table has appeared with rows. No key can have lost its row by that.
 	OfNewShard = DamageStale | DamageUnreadable | DamageEmptied
@@ -58,7 +61,7 @@ var damages = map[CauseCode]struct{ need, miss Damage }{
 	CauseFlushed:     {need: missedChanges | DamageRowsGone | DamageEmptied},
 	CauseOutOfMemory: {miss: DamageKeysAbsent},
 	CauseMemoryFreed: {need: DamageStale | DamageUnreadable | DamageOrphans | DamageKeysAbsent},
-	CauseSpotted:     {need: OfUnknownChanges | DamageSpotted},
+	CauseSpotted:     {need: OfUnknownChanges&^DamageMissed | DamageSpotted},
 	CauseOrphansLeft: {need: OfUnknownChanges, miss: DamageOrphansLeft | DamageOrphans},
 	CauseOtherType:   {miss: DamageMissed},
 

@@ -38,13 +38,13 @@ type Residue struct {
 	Lacks       []string `cbor:"3,keyasint,omitempty" json:",omitempty"`
 	OtherExpiry bool     `cbor:"4,keyasint,omitempty" json:",omitempty"`
 
-	// OtherFormat means that a migration has changed the format of values that readers fill, so they have stored the former one.
-	OtherFormat bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
+	// Reformatted has the fields of a hash that readers fill, whose columns have got another type since.
+	Reformatted []string `cbor:"5,keyasint,omitempty" json:",omitempty"`
 }
 
 // IsZero reports whether the keys can have nothing from earlier mappings.
 func (r Residue) IsZero() bool {
-	return len(r.Fields)+len(r.Types)+len(r.Lacks) == 0 && !r.OtherExpiry && !r.OtherFormat
+	return len(r.Fields)+len(r.Types)+len(r.Lacks)+len(r.Reformatted) == 0 && !r.OtherExpiry
 }
 
 // Succession says how a new revision of a mapping relates to the keys that Quiesce has written before.

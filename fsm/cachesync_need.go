@@ -110,12 +110,21 @@ func (c ObserveServer) apply(s *cachesync) Result {
 	})
 	for _, name := range struck {
 		if s.JoinsCauses() {
-			s.need(name, c.Cause.AsNeed().Add(c.Cause.Does(OfOtherServer)))
+			s.need(name, c.harm())
 		} else {
 			s.oldServerNeed(name, c.Cause)
 		}
 	}
 	return Result{}
+}
+
+// harm returns what the loss of a server's writes does to its caches. Another Redis can bring back keys, but cannot hide rows.
+func (c ObserveServer) harm() Harm {
+	lost := OfUnknownChanges
+	if c.Kind == ServerSource {
+		lost = OfOtherServer
+	}
+	return c.Cause.AsNeed().Add(c.Cause.Does(lost))
 }
 
 // need adds a cause that concerns the whole cache to the need of a mapping.

@@ -56,23 +56,23 @@ func levelIf(isSet bool) int {
 func (c PutCache) level() int { return c.Mapping.level() }
 
 func (c PutCache) reduced() Command {
-	c.Mapping = c.Mapping.withoutOtherFormat()
+	c.Mapping = c.Mapping.withoutReformatted()
 	return c
 }
 
-func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin || c.hasOtherFormat()) }
+func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin || c.hasReformatted()) }
 
-func (c PutMapping) reduced() Command { return c.withoutOtherFormat() }
+func (c PutMapping) reduced() Command { return c.withoutReformatted() }
 
-func (c PutMapping) hasOtherFormat() bool {
-	return c.Succession != nil && c.Succession.Residue != nil && c.Succession.Residue.OtherFormat
+func (c PutMapping) hasReformatted() bool {
+	return c.Succession != nil && c.Succession.Residue != nil && len(c.Succession.Residue.Reformatted) > 0
 }
 
-func (c PutMapping) withoutOtherFormat() PutMapping {
-	if c.hasOtherFormat() {
+func (c PutMapping) withoutReformatted() PutMapping {
+	if c.hasReformatted() {
 		c.Succession = new(*c.Succession)
 		c.Succession.Residue = new(*c.Succession.Residue)
-		c.Succession.Residue.OtherFormat = false
+		c.Succession.Residue.Reformatted = nil
 	}
 	return c
 }

@@ -35,7 +35,7 @@ func (d *delivery) keepReadersForms(ctx context.Context, rendered []*item, write
 		}
 
 		for i, o := range batch {
-			if rule.MaySharePastFormat(held[i]) {
+			if examiner.IsSharedAndOutdated(held[i]) {
 				continue
 			}
 			if held[i].Type == mapping.TypeNone || examiner.OfReaders(o.item.tuple, o.item.row, held[i]) {

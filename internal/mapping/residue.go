@@ -10,7 +10,7 @@ type Residue struct {
 	Lacks       []string // fields that the values have gained
 	OtherExpiry bool     // the keys have gained or lost their expiry
 
-	OtherFormat bool // a migration has changed the format of the values
+	Reformatted []string // fields whose columns have got another type
 }
 
 // withResidue returns a mapping that takes the residue for a difference, never shows it, and removes it with each write.
@@ -21,22 +21,29 @@ func (m *Mapping) withResidue(r *Residue) *Mapping {
 	clearing.formerTypes = r.Types
 	clearing.addedFields = r.Lacks
 	clearing.hadOtherExpiry = r.OtherExpiry
-	clearing.hadOtherFormat = r.OtherFormat
+	clearing.reformatted = r.Reformatted
 	return &clearing
 }
 
-// MaySharePastFormat reports whether a hash has fields of other programs beside the mapping's, whose format a migration has changed since.
-// It then looks like a value in a reader's own format, but must be rewritten and not deleted.
-func (m *Mapping) MaySharePastFormat(held Actual) bool {
-	if !m.hadOtherFormat {
-		return false
+// ReformattedSince returns the fields that may still have an earlier format in the keys of a former mapping.
+func (m *Mapping) ReformattedSince(former *Mapping) []string {
+	types := map[string]string{}
+	for i, column := range former.Selected() {
+		types[former.spec.Columns[i].Field()] = column.Type
 	}
 
-	own := m.Fields()
-	isOwn := func(f Field) bool { return slices.Contains(own, f.Name) }
-	isOthers := func(f Field) bool { return !isOwn(f) }
-	return slices.ContainsFunc(held.Fields, isOwn) && slices.ContainsFunc(held.Fields, isOthers)
+	fields := slices.Clone(former.reformatted)
+	for i, column := range m.Selected() {
+		name := m.spec.Columns[i].Field()
+		if was, existed := types[name]; existed && was != column.Type && !slices.Contains(fields, name) {
+			fields = append(fields, name)
+		}
+	}
+	return fields
 }
+
+// IsReformatted reports whether a field may still have the format of its column's former type.
+func (m *Mapping) IsReformatted(field string) bool { return slices.Contains(m.reformatted, field) }
 
 // Fields returns the names of the members or fields that Quiesce may have written into the mapping's keys.
 func (m *Mapping) Fields() []string {

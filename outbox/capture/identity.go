@@ -202,20 +202,30 @@ func (s *session) needsOf(b binlog.Batch) map[string]fsm.Harm {
 	}
 
 	needs := map[string]fsm.Harm{}
+	maps.Copy(needs, b.Whole)
 	for _, name := range b.Reshaped {
-		var doubt fsm.Harm
+		harm := needs[name]
 		if time.Since(s.verifiedAt) > verifiedWithin {
-			// A doubt is no reason to delete keys without a row.
 			why := "table " + s.assignment.mappings[name].Table + ", or one that it depends on, was altered while the reader of the binary log was behind"
-			doubt = s.unidentified[name].Add(fsm.CauseDescribed.With(why).Does(fsm.OfMigration))
+			harm = withHiddenRestore(harm.Add(s.unidentified[name]), fsm.CauseDescribed.With(why))
 		}
-		needs[name] = doubt
-	}
-
-	for name, harm := range b.Whole {
-		needs[name] = harm.Add(needs[name])
+		needs[name] = harm
 	}
 	return needs
+}
+
+// withHiddenRestore adds the doubt that a table was restored outside the log. That is no reason to ask about keys without a row. But if
+// there are many, no cascade may take them for its own. A TRUNCATE or a dropped partition is taken at its word.
+func withHiddenRestore(known fsm.Harm, why fsm.Cause) fsm.Harm {
+	if known.Damage.Has(fsm.DamageByStatement) {
+		return known
+	}
+
+	isExplained := known.Damage.Has(fsm.DamageValues) && known.Damage.Has(fsm.DamageMissed)
+	if isExplained { // the migration is the better cause to show
+		why = known.Cause
+	}
+	return known.Add(why.Does(fsm.OfMigration | fsm.DamageUnproven))
 }
 
 // identifiable returns the mappings whose tables get their new identities with a batch, and adds them to its reshaped mappings. An

@@ -254,11 +254,11 @@ func (s *session) describe(ctx context.Context, name string, read []binlog.Shard
 		// The state ignores New unless it lacks the shard, which an earlier change of this batch may have dropped.
 		x.New = true
 		// Harmless DDL can give a shard a new time of creation, which would hide an unlogged restore since the last check.
-		if change.Need == "" && existed && time.Since(s.verifiedAt) > verifiedWithin {
-			change.Need = "was altered while the reader of the binary log was behind"
-			change.Damage = cmp.Or(change.Damage, fsm.OfUnknownChanges)
-		}
 		harm := s.cause(name, x, change.Need).Does(change.Damage)
+		if existed && time.Since(s.verifiedAt) > verifiedWithin {
+			doubt := s.cause(name, x, "was altered while the reader of the binary log was behind")
+			harm = withHiddenRestore(cmp.Or(harm, doubt.Does(change.Damage)), doubt)
+		}
 		changes = append(changes, fsm.ShardChange{Shard: x, Gone: change.Gone, Need: harm.Cause, Damage: harm.Damage})
 	}
 	return changes, nil

@@ -109,13 +109,13 @@ func TestWaitingCache_ThatReadersFillKeepsOtherFieldsAlsoInItsNewFormat(t *testi
 	t.Parallel()
 	tier.Full(t)
 	w := newWorld(t, size{nodes: 1, withoutSpotChecks: true})
-	w.exec("CREATE TABLE goods (id INT PRIMARY KEY, price INT)")
-	w.exec("INSERT INTO goods VALUES (1, 5), (2, 5), (3, 5)")
+	w.exec("CREATE TABLE goods (id INT PRIMARY KEY, price INT, sold DATETIME)")
+	w.exec("INSERT INTO goods VALUES (1, 5, NULL), (2, 5, NULL), (3, 5, '2024-01-02 03:04:05')")
 	const entry = "goods: {key: 'goods:{id}', mode: write_through_if_present, encoding: hash}"
 	w.declare(entry)
 	w.redis.Do("HSET", "goods:1", "id", "1", "price", "5", "views", "12")
 	w.redis.Do("HSET", "goods:2", "id", "2", "price", "5", "views", "12")
-	w.redis.Do("HSET", "goods:3", "ID", "3", "Price", "5") // the harmless twin: a reader's own format
+	w.redis.Do("HSET", "goods:3", "id", "3", "price", "5", "sold", "1704164645", "label", "5 euros") // the harmless twin: a reader's own format
 	expectHash := func(key, want string) {
 		t.Helper()
 		if got := fmt.Sprint(w.redis.HGetAll(key)); got != want {

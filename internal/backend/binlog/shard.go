@@ -124,7 +124,7 @@ func (s *Stream) join(logged tableName, joining []ShardChange, why string) {
 // reshapeShard notes DDL on a shard. The reason is empty if that has changed no value.
 func (s *Stream) reshapeShard(m followed, t *watched, e effect, next *shape, why string, damage fsm.Damage) {
 	if e.verb == "DROP" { // its rows are certainly gone, and those of the other shards are not
-		damage = fsm.OfDeletions
+		damage = fsm.OfTruncation
 	}
 	change := ShardChange{Mapping: m.name, Table: s.shards[m.name][t.name], Need: why, Damage: damage}
 	change.Gone = len(next.columns) == 0 && e.verb != "CREATE"

@@ -79,7 +79,7 @@ func (e effect) damage(keepsKeys bool) fsm.Damage {
 	case e.verb == "DROP" && len(e.databases) > 0:
 		return fsm.OfDroppedDatabase
 	case e.deletes && !e.anywhere: // a TRUNCATE, or a dropped partition
-		return fsm.OfDeletions
+		return fsm.OfTruncation
 	case keepsKeys:
 		return fsm.OfMigration
 	}

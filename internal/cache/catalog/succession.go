@@ -62,14 +62,15 @@ func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Success
 		residue.Types = append(residue.Types, p.Types()...)
 		residue.Fields = append(residue.Fields, p.Fields()...)
 
+		if p.id == "" && planned.InvalidatesOthersFields() && p.InvalidatesOthersFields() {
+			residue.Reformatted = planned.ReformattedSince(p.Mapping)
+		}
 		if planned.Spec().RecognizesOwnValues() && p.Spec().RecognizesOwnValues() {
 			residue.Lacks = append(residue.Lacks, without(planned.CertainFields(), p.CertainFields())...)
 			residue.OtherExpiry = residue.OtherExpiry || p.MayHaveExpiry(planned.Spec().TTLMillis == 0)
 		}
 	}
 
-	hasMigrated := present.Changed != "" || len(present.Misfits) > 0 || (present.Residue != nil && present.Residue.OtherFormat)
-	residue.OtherFormat = hasMigrated && planned.InvalidatesOthersFields()
 	residue.Fields = without(residue.Fields, planned.Fields())
 	residue.Types = without(residue.Types, planned.Types())
 	if planned.NeedsRow() && !residue.IsZero() {

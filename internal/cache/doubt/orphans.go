@@ -69,7 +69,8 @@ const orphansWithoutApprovalMax = 1_000
 // MissedFewDeletions reports whether ordinary deletions explain the keys without a row that an automatic repair has found. If a cache
 // has lost most of its rows, its table may have been truncated by mistake, or its source may be the wrong database.
 func MissedFewDeletions(p fsm.Reconciliation, m fsm.Mapping) bool {
-	mayBeOthers := p.Damage().Has(fsm.DamageSpotted | fsm.DamageOlderKeys)
-	missedChanges := p.IsAutomatic() && !mayBeOthers && p.Shards == "" && FollowsMissedChanges(p, m)
+	damage := p.Damage()
+	hasMissed := damage.Has(fsm.DamageMissed) || (!damage.Has(fsm.DamageSpotted) && FollowsMissedChanges(p, m))
+	missedChanges := p.IsAutomatic() && hasMissed && !damage.Has(fsm.DamageOlderKeys) && p.Shards == ""
 	return missedChanges && p.Keys.Orphan <= min(orphansWithoutApprovalMax, p.Keys.Matched/2)
 }

@@ -38,20 +38,22 @@ type kindOfCause struct {
 	command func(s *fsm.State, m fsm.Mapping) fsm.Command
 }
 
+const spottedOrphans = "spot check with keys without a row"
+
 var kindsOfNeed = []kindOfCause{
 	{"backfill", "CauseFill", "", noRows, filled(fsm.FillOptions{RowsOnly: true})},
 	{"backfill with a scan", "", "", unprovenRows, filled(fsm.FillOptions{})},
 	{"migration", "OfMigration", "", noRows, captured(fsm.OfMigration, "")},
 	{"cascade", "OfDeletions CauseShardSpelling CauseFanOutsRevised CauseFanOutsFull CauseRepeatsFull", "", provenRows,
 		captured(fsm.OfDeletions, "[[\"u\"],[\"7\"]]\n")},
+	{"TRUNCATE", "OfTruncation", "", provenRows, captured(fsm.OfTruncation, "")},
+	{"migration that may hide a restore", "", "", unprovenRows, captured(fsm.OfMigration|fsm.DamageUnproven, "")},
 	{"swap", "OfUnknownChanges CauseDescribed CauseOrphansLeft CauseTableChanged CauseWrongTriggers CauseOutboxBack CauseShardFits " +
 		"CauseReactivated CauseOtherShards CauseRestored", "", unprovenRows, captured(fsm.OfUnknownChanges, "")},
 	{"dropped database", "OfDroppedDatabase", "", allRows, captured(fsm.OfDroppedDatabase, "")},
 	{"overflow", "", "", provenRows, sent(observe.Overflow("t", "more changes waited"))},
-	{"failover", "OfOtherServer", "", otherData, func(s *fsm.State, _ fsm.Mapping) fsm.Command {
-		known, _ := s.Server(fsm.ServerTarget, "cache")
-		return fsm.ObserveServer{Kind: fsm.ServerTarget, Name: "cache", Before: known.Identity, Identity: known.Identity + "x", Cause: "another server"}
-	}},
+	{"failover of MySQL", "OfOtherServer", "", otherData, replaced(fsm.ServerSource, "main")},
+	{"failover of Redis", "", "", unprovenRows, replaced(fsm.ServerTarget, "cache")},
 	{"new shard", "OfNewShard", "", noRows, func(s *fsm.State, m fsm.Mapping) fsm.Command {
 		return shardChanged(m, fmt.Sprint("t_", len(s.Shards("t"))), fsm.OfUnknownChanges)
 	}},
@@ -62,6 +64,8 @@ var kindsOfNeed = []kindOfCause{
 	{"abandoned removal", "CauseRemovalAbandoned", mapping.WriteThrough, noRows, needed(fsm.CauseRemovalAbandoned)},
 	{"refill", "OfUpdates", mapping.WriteThrough, provenRows, sent(observe.RefillNeeded("t", mapping.Spec{Mode: mapping.WriteThrough}, "it waited"))},
 	{"spot check", "CauseSpotted", mapping.WriteThrough, unprovenRows, needed(fsm.CauseSpotted)},
+	{spottedOrphans, "", mapping.WriteThrough, otherData,
+		sent(observe.Harmed("t", fsm.CauseSpotted.Cause().Does(fsm.CauseSpotted.Cause().AsNeed().Damage|fsm.DamageOlderKeys)))},
 
 	{"spot check", "OfWrongValues", mapping.Invalidate, noRows, sent(observe.Harmed("t", fsm.CauseSpotted.Cause().Does(fsm.OfWrongValues)))},
 	{"dropped column", "OfDroppedColumn", mapping.Invalidate, noRows, captured(fsm.OfDroppedColumn, "")},
@@ -81,6 +85,13 @@ func sent(c fsm.Command) func(*fsm.State, fsm.Mapping) fsm.Command {
 
 func needed(code fsm.CauseCode) func(*fsm.State, fsm.Mapping) fsm.Command {
 	return sent(observe.RepairNeeded("t", code.Cause()))
+}
+
+func replaced(kind fsm.ServerKind, name string) func(*fsm.State, fsm.Mapping) fsm.Command {
+	return func(s *fsm.State, _ fsm.Mapping) fsm.Command {
+		known, _ := s.Server(kind, name)
+		return fsm.ObserveServer{Kind: kind, Name: name, Before: known.Identity, Identity: known.Identity + "x", Cause: "another server"}
+	}
 }
 
 func filled(options fsm.FillOptions) func(*fsm.State, fsm.Mapping) fsm.Command {
@@ -241,7 +252,7 @@ func TestCauses_TogetherHaveTheDutiesOfEachAndNoOthers(t *testing.T) {
 			isSpotted, hasMissed := false, false
 			for _, c := range causes {
 				want.duties = append(want.duties, alone[c.name].duties...)
-				isSpotted = isSpotted || c.name == "spot check"
+				isSpotted = isSpotted || c.name == spottedOrphans
 				hasMissed = hasMissed || alone[c.name].approvesFew || c.name == "truncated shard"
 			}
 			slices.Sort(want.duties)

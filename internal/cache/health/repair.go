@@ -103,7 +103,11 @@ func (f *Facts) repairOfSpotted() fsm.Command {
 	case wantsRepair && f.Spec.Mode == mapping.Invalidate:
 		return observe.Harmed(f.Mapping.Name, fsm.CauseSpotted.Cause().Does(fsm.OfWrongValues))
 	case wantsRepair:
-		return observe.RepairNeeded(f.Mapping.Name, fsm.CauseSpotted.Cause())
+		found := fsm.CauseSpotted.Cause().AsNeed()
+		if f.Found.Orphans {
+			found.Damage |= fsm.DamageOlderKeys
+		}
+		return observe.Harmed(f.Mapping.Name, found)
 	case wrongRows:
 		return fsm.EventsOf(f.Found.Rows)
 	}

@@ -36,6 +36,23 @@ func (x *Examiner) OfReaders(tuple []string, row *mapping.Row, actual mapping.Ac
 	return x.readable(row, actual) && x.judge(row, actual).equal // other bytes with the same meaning
 }
 
+// IsSharedAndOutdated reports whether a hash has fields of other programs, and the mapping's own form apart from the fields that a migration
+// has reformatted. It looks like a value in a reader's own form, but deleting it would lose those other fields.
+func (x *Examiner) IsSharedAndOutdated(actual mapping.Actual) bool {
+	isOutdated, isShared := false, false
+	for _, f := range actual.Fields {
+		switch at := x.columnOf(f.Name); {
+		case at < 0:
+			isShared = true
+		case x.m.IsReformatted(f.Name):
+			isOutdated = true
+		case !x.isOwnHash([]mapping.Field{f}):
+			return false
+		}
+	}
+	return isOutdated && isShared
+}
+
 // hasOnlyUnrelatedFields reports whether a hash may be what other programs have left after the row's own fields were removed.
 func (x *Examiner) hasOnlyUnrelatedFields(actual mapping.Actual) bool {
 	return !slices.ContainsFunc(actual.Fields, func(f mapping.Field) bool {
