@@ -1,5 +1,7 @@
 package fsm
 
+import "cmp"
+
 // PutCache declares a mapping together with its schedule and its fill, so that no cache is left with only some of them.
 type PutCache struct {
 	Mapping  PutMapping   `cbor:"1,keyasint"`
@@ -105,11 +107,13 @@ func (c PutCache) requestFill(s *cachesync, existed bool) {
 
 // originOfOrphans returns what is known about the keys without a row that a fill may find.
 func (c PutCache) originOfOrphans(existed bool) Damage {
-	by := c.Mapping.Succession
+	by := cmp.Or(c.Mapping.Succession, &Succession{})
+	hasOwnedItsKeys := existed && !by.Shared && !by.Leaves
+
 	switch {
-	case by != nil && by.Orphans && !by.Shared: // Quiesce has left them itself
+	case by.Orphans && !by.Shared: // Quiesce has left them itself
 		return DamageProven
-	case existed:
+	case hasOwnedItsKeys:
 		return DamageUnproven
 	}
 	return DamageUnproven | DamageOlderKeys

@@ -39,7 +39,13 @@ type Residue struct {
 	OtherExpiry bool     `cbor:"4,keyasint,omitempty" json:",omitempty"`
 
 	// Reformatted has the fields of a hash that readers fill, whose columns have got another type since.
-	Reformatted []string `cbor:"5,keyasint,omitempty" json:",omitempty"`
+	Reformatted []FormerType `cbor:"5,keyasint,omitempty" json:",omitempty"`
+}
+
+// FormerType is a type that the column of a field has had. It is an alias, so that a Residue converts to that of package mapping.
+type FormerType = struct {
+	Field string `cbor:"1,keyasint"`
+	Type  string `cbor:"2,keyasint"`
 }
 
 // IsZero reports whether the keys can have nothing from earlier mappings.

@@ -47,7 +47,7 @@ type Mapping struct {
 	secrets []string // the table's columns that look secret, except for those of the keys
 
 	formerFields   []string // see Residue
-	reformatted    []string
+	reformatted    []FormerType
 	formerTypes    []string
 	addedFields    []string
 	hadOtherExpiry bool

@@ -10,8 +10,11 @@ type Residue struct {
 	Lacks       []string // fields that the values have gained
 	OtherExpiry bool     // the keys have gained or lost their expiry
 
-	Reformatted []string // fields whose columns have got another type
+	Reformatted []FormerType // of the fields whose columns have got another type
 }
+
+// FormerType is a type that the column of a field has had.
+type FormerType = struct{ Field, Type string }
 
 // withResidue returns a mapping that takes the residue for a difference, never shows it, and removes it with each write.
 func (m *Mapping) withResidue(r *Residue) *Mapping {
@@ -25,25 +28,39 @@ func (m *Mapping) withResidue(r *Residue) *Mapping {
 	return &clearing
 }
 
-// ReformattedSince returns the fields that may still have an earlier format in the keys of a former mapping.
-func (m *Mapping) ReformattedSince(former *Mapping) []string {
+// ReformattedSince returns the earlier types whose formats the keys of a former mapping may still have.
+func (m *Mapping) ReformattedSince(former *Mapping) []FormerType {
 	types := map[string]string{}
 	for i, column := range former.Selected() {
 		types[former.spec.Columns[i].Field()] = column.Type
 	}
 
-	fields := slices.Clone(former.reformatted)
+	all := slices.Clone(former.reformatted)
 	for i, column := range m.Selected() {
-		name := m.spec.Columns[i].Field()
-		if was, existed := types[name]; existed && was != column.Type && !slices.Contains(fields, name) {
-			fields = append(fields, name)
+		field := m.spec.Columns[i].Field()
+		was := FormerType{Field: field, Type: types[field]}
+		isChanged := was.Type != "" && was.Type != column.Type
+		if isChanged && !slices.Contains(all, was) {
+			all = append(all, was)
 		}
 	}
-	return fields
+	return all
 }
 
-// IsReformatted reports whether a field may still have the format of its column's former type.
-func (m *Mapping) IsReformatted(field string) bool { return slices.Contains(m.reformatted, field) }
+// WithFormerTypes returns a copy of the mapping for each earlier type of a column. The copies only serve to recognize old values.
+func (m *Mapping) WithFormerTypes(column int) (copies []*Mapping) {
+	for _, was := range m.reformatted {
+		if was.Field != m.spec.Columns[column].Field() {
+			continue
+		}
+
+		former := *m
+		former.columns = slices.Clone(m.columns)
+		former.columns[column] = NewColumn(m.columns[column].Name, was.Type, m.columns[column].Nullable)
+		copies = append(copies, &former)
+	}
+	return copies
+}
 
 // Fields returns the names of the members or fields that Quiesce may have written into the mapping's keys.
 func (m *Mapping) Fields() []string {

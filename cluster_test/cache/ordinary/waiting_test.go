@@ -110,12 +110,13 @@ func TestWaitingCache_ThatReadersFillKeepsOtherFieldsAlsoInItsNewFormat(t *testi
 	tier.Full(t)
 	w := newWorld(t, size{nodes: 1, withoutSpotChecks: true})
 	w.exec("CREATE TABLE goods (id INT PRIMARY KEY, price INT, sold DATETIME)")
-	w.exec("INSERT INTO goods VALUES (1, 5, NULL), (2, 5, NULL), (3, 5, '2024-01-02 03:04:05')")
+	w.exec("INSERT INTO goods VALUES (1, 5, NULL), (2, 5, NULL), (3, 5, '2024-01-02 03:04:05'), (4, 5, NULL)")
 	const entry = "goods: {key: 'goods:{id}', mode: write_through_if_present, encoding: hash}"
 	w.declare(entry)
 	w.redis.Do("HSET", "goods:1", "id", "1", "price", "5", "views", "12")
 	w.redis.Do("HSET", "goods:2", "id", "2", "price", "5", "views", "12")
 	w.redis.Do("HSET", "goods:3", "id", "3", "price", "5", "sold", "1704164645", "label", "5 euros") // the harmless twin: a reader's own format
+	w.redis.Do("HSET", "goods:4", "id", "4", "price", "5 euros", "views", "12")                    // so is this, in the migrated field alone
 	expectHash := func(key, want string) {
 		t.Helper()
 		if got := fmt.Sprint(w.redis.HGetAll(key)); got != want {
@@ -125,7 +126,7 @@ func TestWaitingCache_ThatReadersFillKeepsOtherFieldsAlsoInItsNewFormat(t *testi
 
 	w.exec("ALTER TABLE goods MODIFY price DECIMAL(9,2)")
 	w.awaitReason("goods", api.CacheTableChanged)
-	w.exec("UPDATE goods SET price = 6 WHERE id IN (1, 3)")
+	w.exec("UPDATE goods SET price = 6 WHERE id IN (1, 3, 4)")
 	w.expectFalseBarrier("goods", "while it waits")
 	expectHash("goods:1", "map[id:1 price:5 views:12]")
 
@@ -133,7 +134,7 @@ func TestWaitingCache_ThatReadersFillKeepsOtherFieldsAlsoInItsNewFormat(t *testi
 	w.awaitCurrent("goods")
 	expectHash("goods:1", "map[id:1 price:6.00 views:12]")
 	expectHash("goods:2", "map[id:2 price:5.00 views:12]")
-	w.expectGone("goods:3")
+	w.expectGone("goods:3", "goods:4")
 }
 
 func TestWaitingShard_InvalidatesChangedRowsAndSparesOtherFields(t *testing.T) {
@@ -257,6 +258,26 @@ func TestWaitingCache_KeepsItsKeysThroughADataMigration(t *testing.T) {
 			w.expectKept("goods:2", "goods:3")
 		})
 	}
+}
+
+func TestWaitingCache_FollowsTheCopyOfADroppedColumn(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := newWorld(t, size{nodes: 1, withoutSpotChecks: true})
+	w.exec("CREATE TABLE goods (id INT PRIMARY KEY, name VARCHAR(9), views INT)")
+	w.exec("INSERT INTO goods (id, name) VALUES (1, 'lamp'), (2, 'desk')")
+	w.declare("goods: {key: 'goods:{id}', columns: [id, name]}")
+
+	w.exec("ALTER TABLE goods ADD title VARCHAR(9)")
+	w.exec("UPDATE goods SET title = name")
+	w.awaitCurrent("goods")
+	w.exec("ALTER TABLE goods DROP name")
+	w.awaitReason("goods", api.CacheTableChanged)
+
+	w.exec("UPDATE goods SET views = 2")
+	w.exec("UPDATE goods SET title = 'sofa' WHERE id = 1")
+	w.awaitGone("goods:1")
+	w.expectKept("goods:2")
 }
 
 func TestWaitingCache_WithAnExpiryIsNotFilledByARollback(t *testing.T) {

@@ -53,7 +53,7 @@ type shape struct {
 	hasNewID   bool     // rows have come with an id that is not confirmed yet
 	outdatedBy Offset   // a later description, from before this offset, was different; zero if there is none
 	dropped    []string // the columns that the table has lost, and whose values an adopted cache may still have
-	created    []string // the columns that it has gained in the log, and not by a rename
+	created    []string // the columns that it has gained in the log since it last lost one, and not by a rename
 }
 
 // foreignKeys returns all that may be in force.

@@ -63,6 +63,9 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 	for _, name := range slices.Concat(v.changed, v.added) {
 		delete(next.certain, name)
 	}
+	if len(e.dropped) > 0 { // an earlier column may have got a copy of the dropped one
+		next.created = nil
+	}
 	next.noteCreated(e.created)
 	if !v.known {
 		next.certain = nil

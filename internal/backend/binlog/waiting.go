@@ -51,7 +51,8 @@ func (s *Stream) waits(ctx context.Context, name string) bool {
 
 // unusedBy returns the columns on which the keys and values of a mapping certainly do not depend.
 func (t *watched) unusedBy(m followed) []string {
-	// If a used column is gone, any column that the mapping has never seen may be its new name, unless the log has created that.
+	// If a used column is gone, any column that the mapping has never seen may be its new name or its copy. The exception is a column
+	// that was created with or after the loss.
 	hasLostColumn := slices.ContainsFunc(m.uses, func(name string) bool { return t.columns[name].Name == "" })
 	known := slices.Concat(recall(m.rule).columns, t.created)
 

@@ -49,7 +49,7 @@ func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Success
 	hasShards := old.Sharded || planned.Spec().Sharded
 	next.OtherShards = present.Name != "" && hasShards && !sameTables(old, planned.Spec())
 
-	var residue fsm.Residue
+	var residue mapping.Residue
 	for _, p := range m.predecessorsOf(name, planned) {
 		switch covered := planned.Covers(p.Mapping); {
 		case covered && p.id == "":
@@ -73,8 +73,8 @@ func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Success
 
 	residue.Fields = without(residue.Fields, planned.Fields())
 	residue.Types = without(residue.Types, planned.Types())
-	if planned.NeedsRow() && !residue.IsZero() {
-		next.Residue = &residue
+	if stored := fsm.Residue(residue); planned.NeedsRow() && !stored.IsZero() {
+		next.Residue = &stored
 	}
 	return &next
 }

@@ -312,17 +312,23 @@ func TestGaps_AddUpAndARepairEndsOnlyThoseFromBeforeItsStart(t *testing.T) {
 	}
 }
 
-// The plan of a new cache has seen keys without a row, which may be another program's.
+// A cache that begins to own a prefix may find keys without a row there, which may be another program's.
 func TestCauses_NoneApprovesKeysThatAreOlderThanTheCache(t *testing.T) {
 	t.Parallel()
-	for _, c := range kindsOfNeed {
-		b := newBench(t, mapping.WriteThrough)
-		b.do(fsm.DeleteMapping{Name: "t"})
-		b.do(fsm.PutCache{Fill: true, Mapping: fsm.PutMapping{Name: "t", Source: "main", Sources: []string{"main"}, Target: "cache", Spec: []byte("{}")}})
-		b.do(c.command(b.state, b.record()))
+	successions := map[string]*fsm.Succession{"a new cache": nil, "--owns-prefix": {Shared: true}, "another key": {Leaves: true}}
+	for change, succession := range successions {
+		for _, c := range kindsOfNeed {
+			b := newBench(t, mapping.WriteThrough)
+			if succession == nil {
+				b.do(fsm.DeleteMapping{Name: "t"})
+			}
+			b.do(fsm.PutCache{Fill: true, Mapping: fsm.PutMapping{Name: "t", Source: "main", Sources: []string{"main"}, Target: "cache",
+				Spec: []byte("{ }"), Succession: succession}})
+			b.do(c.command(b.state, b.record()))
 
-		if p := b.beginRepair(); p.Damage().IsRoutine() || doubt.MissedFewDeletions(p, b.record()) {
-			t.Errorf("after %s, the leader approves the deletion of older keys", c.name)
+			if p := b.beginRepair(); p.Damage().IsRoutine() || doubt.MissedFewDeletions(p, b.record()) {
+				t.Errorf("after %s and %s, the leader approves the deletion of older keys", change, c.name)
+			}
 		}
 	}
 }

@@ -36,15 +36,20 @@ func (x *Examiner) OfReaders(tuple []string, row *mapping.Row, actual mapping.Ac
 	return x.readable(row, actual) && x.judge(row, actual).equal // other bytes with the same meaning
 }
 
-// IsSharedAndOutdated reports whether a hash has fields of other programs, and the mapping's own form apart from the fields that a migration
-// has reformatted. It looks like a value in a reader's own form, but deleting it would lose those other fields.
+// IsSharedAndOutdated reports whether a hash has fields of other programs, and the form that the mapping wrote before a migration changed
+// the type of a column. It looks like a value in a reader's own form, but deleting it would lose those other fields.
 func (x *Examiner) IsSharedAndOutdated(actual mapping.Actual) bool {
 	isOutdated, isShared := false, false
 	for _, f := range actual.Fields {
-		switch at := x.columnOf(f.Name); {
+		at := x.columnOf(f.Name)
+		couldWrite := func(former *mapping.Mapping) bool {
+			return f.Name == former.Spec().Columns[at].Field() && isOwnText(former, at, f.Value)
+		}
+
+		switch {
 		case at < 0:
 			isShared = true
-		case x.m.IsReformatted(f.Name):
+		case slices.ContainsFunc(x.m.WithFormerTypes(at), couldWrite):
 			isOutdated = true
 		case !x.isOwnHash([]mapping.Field{f}):
 			return false
