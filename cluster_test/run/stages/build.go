@@ -44,8 +44,16 @@ func (r *run) build(ctx context.Context, jobs []job) error {
 			return err
 		}
 	}
+
+	// With an empty build cache, go tool test2json would compile the standard library again with its own flags, in each job at once.
+	if printed, err := schedule.Command(ctx, "go", "build", "-o", r.converter(), "cmd/test2json").CombinedOutput(); err != nil {
+		return fmt.Errorf("test2json does not build: %w\n%s", err, printed)
+	}
 	return nil
 }
+
+// converter returns the path of the program that turns the output of a test binary into events.
+func (r *run) converter() string { return filepath.Join(r.scratch, "test2json") }
 
 func (r *run) buildGroup(ctx context.Context, group binary, folders []string) error {
 	self, err := os.Executable()

@@ -147,7 +147,7 @@ func (r *run) execute(ctx context.Context, j job) error {
 	// The last of two flags wins, so the user's -run replaces the list, and the user's -v does not change the format.
 	command := schedule.Command(ctx, "bash", slices.Concat(
 		[]string{"-c", onPair, filepath.Join(r.root, "scripts", "services.sh"), filepath.Join(r.scratch, "servers", j.pair)},
-		[]string{"go", "tool", "test2json", "-t", "-p", modulePath + j.folder},
+		[]string{r.converter(), "-t", "-p", modulePath + j.folder},
 		[]string{kept, "-test.run=^(" + strings.Join(j.tests, "|") + ")$"}, flags, []string{"-test.v=test2json"},
 	)...)
 	command.Dir = folder
