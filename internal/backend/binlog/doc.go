@@ -48,8 +48,8 @@
 //
 // If no snapshot is old enough, the log still proves which parents were deleted: see [Server.DeletedParents].
 //
-// A new snapshot is opened every two seconds and none is used for more than ten, so InnoDB's purge is delayed only briefly.
-// Only one that is serving a large transaction lasts for up to a minute.
+// A new snapshot is opened every two seconds and usually replaces the last one at once, so InnoDB's purge is delayed only briefly.
+// A stream that is up to a minute behind keeps its snapshots, each for about two minutes at most.
 // If the leader freezes, the server ends its session after ten seconds. On MySQL a snapshot holds no lock between queries.
 // The watch for long transactions ignores these sessions.
 //

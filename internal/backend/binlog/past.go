@@ -20,9 +20,15 @@ const (
 	// usually replaced within milliseconds.
 	lockedMax = time.Second
 
-	// servingMax is how long a snapshot may go on serving one transaction, although it has expired. If it holds locks, it asks every
-	// lockedMax whether DDL waits, and then gives up.
+	// servingMax is how long a snapshot may go on serving one transaction, although it has expired. If it holds locks, it asks several
+	// times a second whether DDL waits, and then gives up.
 	servingMax = time.Minute
+
+	// keptMax is how long a stream that is behind keeps a snapshot. It has two, so each must last for twice the lag: it waits until
+	// the stream reaches it, and then serves until the stream reaches the next one. That allows for a minute of lag.
+	keptMax = 2*time.Minute + snapshotAgeMax
+	// keepEvery is how often a stream that waits for its deliveries looks after its snapshots.
+	keepEvery = lockedMax / 10
 
 	// A snapshot that has served a cascade is kept until the position after that cascade is stored, but at most for pinnedMax. A
 	// stream that takes over may have to read the cascade again.
@@ -58,6 +64,7 @@ type past struct {
 // snapshot has each row that existed at some time after it was taken, and perhaps others.
 type snapshot struct {
 	*mysql.Snapshot
+	takenAt time.Time
 	expires time.Time
 	unlock  *time.Timer // closes it even if the stream stands still; nil while it holds no lock
 	after   Offset      // it sees no transaction that is logged from here on
@@ -65,8 +72,6 @@ type snapshot struct {
 	servedFor Offset    // within the last transaction whose cascade it has served
 	servedAt  time.Time // from when pinnedMax counts
 	servesTo  time.Time // how long it may serve that transaction
-
-	askAfter time.Time // when it has to ask whether DDL waits
 
 	recent map[tableName]*recentRows
 	weight int // of all recent rows
@@ -110,14 +115,42 @@ func (s *Stream) renewSnapshots(ctx context.Context) {
 	s.endUnneeded(ctx)
 }
 
+// keepSnapshots extends the snapshots that the stream has yet to pass. Only a stream with work calls it, so an idle or a frozen one holds
+// none beyond its usual end.
+func (s *Stream) keepSnapshots(ctx context.Context) {
+	all := s.past.snapshots
+	if len(all) == 0 {
+		return
+	}
+	if s.hasPassedOldest() {
+		all = all[1:]
+	}
+
+	now := time.Now()
+	for _, kept := range all {
+		if kept.isAlive(now) && kept.needsExtension(now) {
+			kept.keep(ctx)
+		}
+	}
+}
+
+// hasPassedOldest reports whether a newer snapshot serves all that follows the present transaction. Before its offset, the newer one may
+// already lack the children that an unread cascade has deleted.
+func (s *Stream) hasPassedOldest() bool {
+	reached := s.offset
+	if s.current.open {
+		reached = s.current.begin
+	}
+	return len(s.past.snapshots) > 1 && !reached.Before(s.past.snapshots[1].after)
+}
+
 // endUnneeded ends the snapshots that have expired, and those that a newer one replaces from the present offset on.
 func (s *Stream) endUnneeded(ctx context.Context) {
 	p := &s.past
 	for len(p.snapshots) > 0 {
 		oldest := p.snapshots[0]
-		// The newer snapshot may already lack the children that an unread cascade has deleted, so keep the older one up to its offset.
-		replaced := len(p.snapshots) > 1 && !s.offset.Before(p.snapshots[1].after) && !s.isPinned(oldest)
-		if !replaced && time.Now().Before(oldest.expires) {
+		replaced := s.hasPassedOldest() && !s.isPinned(oldest)
+		if !replaced && oldest.isAlive(time.Now()) {
 			return
 		}
 
@@ -195,7 +228,6 @@ func (s *snapshot) serve(t *transaction) {
 func (s *snapshot) limitLocks() {
 	if s.unlock == nil {
 		s.expires, s.unlock = time.Now().Add(lockedMax), time.AfterFunc(lockedMax, s.Close)
-		s.askAfter = s.expires
 	}
 }
 
@@ -205,19 +237,55 @@ func (s *snapshot) whyStop(ctx context.Context) error {
 	if now.After(s.servesTo) {
 		return errNoSnapshot
 	}
-	if s.unlock == nil || now.Before(s.askAfter) {
+	if !s.needsExtension(now) {
 		return nil
 	}
+	return s.extend(ctx)
+}
 
-	// All statements on a table queue up behind a waiting ALTER TABLE, which is worse than a reconciliation.
-	s.askAfter = now.Add(lockedMax)
-	switch isHeldUp, err := s.HoldsUpDDL(ctx); {
-	case err != nil:
-		return errUnreadable
-	case isHeldUp:
-		return errDDLWaits
+func (s *snapshot) isAlive(now time.Time) bool {
+	return now.Before(s.expires) && now.Sub(s.takenAt) < keptMax
+}
+
+// needsExtension reports whether a third of the snapshot's lifetime has passed. A stream that is not behind has replaced it by then.
+func (s *snapshot) needsExtension(now time.Time) bool { return s.expires.Sub(now) < s.lifetime()*2/3 }
+
+// lifetime returns how long the snapshot lasts from its last extension on.
+func (s *snapshot) lifetime() time.Duration {
+	if s.unlock != nil {
+		return lockedMax
 	}
+	return snapshotAgeMax
+}
+
+// extend gives the snapshot another lifetime, unless a statement waits for its locks. All statements on a table queue up behind a
+// waiting ALTER TABLE, which is worse than a reconciliation.
+func (s *snapshot) extend(ctx context.Context) error {
+	if s.unlock != nil {
+		switch isHeldUp, err := s.HoldsUpDDL(ctx); {
+		case err != nil:
+			return errUnreadable
+		case isHeldUp:
+			return errDDLWaits
+		}
+	}
+
+	s.expires = time.Now().Add(s.lifetime())
 	return nil
+}
+
+// keep extends a snapshot that is not being read, also at the server. If that fails, the snapshot expires at once.
+func (s *snapshot) keep(ctx context.Context) {
+	s.stopTimer()
+	if s.Ping(ctx) != nil || s.extend(ctx) != nil {
+		s.expires = time.Time{}
+		s.Close()
+		return
+	}
+
+	if s.unlock != nil {
+		s.unlock.Reset(lockedMax)
+	}
 }
 
 // endServing gives the snapshot that has served a transaction its usual end again.
@@ -246,7 +314,7 @@ func (s *Stream) takeSnapshot(ctx context.Context) (*snapshot, error) {
 		return nil, err
 	}
 
-	next := &snapshot{Snapshot: opened, expires: time.Now().Add(snapshotAgeMax), recent: map[tableName]*recentRows{}}
+	next := &snapshot{Snapshot: opened, takenAt: time.Now(), expires: time.Now().Add(snapshotAgeMax), recent: map[tableName]*recentRows{}}
 	// Ask for the end after the snapshot is open. With an earlier offset, it could serve a cascade whose deleted rows it no longer has.
 	if next.after, err = s.head.endVia(ctx, opened); err != nil {
 		opened.Close()
@@ -278,7 +346,7 @@ func (s *Stream) awaitRead(ctx context.Context) error {
 // before returns the newest snapshot that does not see a transaction, or nil.
 func (p *past) before(t *transaction) *snapshot {
 	for _, s := range slices.Backward(p.snapshots) {
-		isUsable := time.Now().Before(s.expires) || s.servedFor == t.begin
+		isUsable := s.isAlive(time.Now()) || s.servedFor == t.begin
 		if s.after.Before(t.begin) && isUsable {
 			return s
 		}

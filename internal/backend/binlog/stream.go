@@ -167,6 +167,7 @@ type Stream struct {
 	// These belong to the goroutine of Read, which holds handling for each event.
 	handling   sync.Mutex
 	done       <-chan struct{}
+	queries    context.Context // it ends a moment after done
 	link       link
 	offset     Offset          // after the last event
 	created    uint32          // of its file
@@ -274,6 +275,7 @@ func (s *Stream) Read(ctx context.Context) error {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(queriesEndWithin, cancel) })
 	defer stop()
+	s.queries = queries
 
 	handle := func(e *replication.BinlogEvent) error {
 		if ctx.Err() != nil {
@@ -379,12 +381,8 @@ func (s *Stream) publish() error {
 		s.mu.Unlock()
 		signal(s.ready)
 
-		if mustWait {
-			select {
-			case <-s.emptied:
-			case <-s.done:
-				return context.Canceled
-			}
+		if mustWait && !s.awaitRoom() {
+			return context.Canceled
 		}
 	}
 
@@ -394,6 +392,20 @@ func (s *Stream) publish() error {
 		s.found.keys = nil
 	}
 	return nil
+}
+
+// awaitRoom waits until the batch was taken, and keeps the snapshots meanwhile. It returns false if the reading has ended.
+func (s *Stream) awaitRoom() bool {
+	for {
+		s.keepSnapshots(s.queries)
+		select {
+		case <-s.emptied:
+			return true
+		case <-s.done:
+			return false
+		case <-time.After(keepEvery):
+		}
+	}
 }
 
 // addNeeds adds mappings that need reconciliation to the batch. The caller holds mu.

@@ -204,6 +204,9 @@ func amongIntegers(table string, columns []mapping.Column, tuples [][]string) st
 	return table + quote(columns[0].Name) + " IN (" + strings.Join(slices.Concat(tuples...), ", ") + ")"
 }
 
+// Ping keeps the server from ending the snapshot for another [SnapshotIdleMax].
+func (s *Snapshot) Ping(ctx context.Context) error { return s.exec(ctx, "DO 0") }
+
 // End ends the snapshot, and keeps its connection for the next one.
 func (s *Snapshot) End(ctx context.Context) {
 	if s.exec(ctx, "ROLLBACK") != nil {
