@@ -21,6 +21,9 @@ type Server struct {
 	Identity string     `cbor:"3,keyasint"`
 	Since    uint64     `cbor:"4,keyasint"` // cluster time
 	Index    uint64     `cbor:"5,keyasint"`
+
+	// Written is the revision that the markers of a target must have, or 0 before the first [NoteWrites].
+	Written uint64 `cbor:"6,keyasint,omitempty" json:",omitempty"`
 }
 
 // Need marks a mapping whose cache may be stale until a reconciliation of the whole table has ended.
@@ -97,7 +100,7 @@ func (c ObserveServer) apply(s *cachesync) Result {
 	case old.Identity == c.Identity && known && c.Cause == "":
 		return Result{}
 	}
-	s.servers.set(key, Server{Kind: c.Kind, Name: c.Name, Identity: c.Identity, Since: s.counters.Now, Index: s.nextRevision()})
+	s.servers.set(key, Server{Kind: c.Kind, Name: c.Name, Identity: c.Identity, Since: s.counters.Now, Index: s.nextRevision(), Written: old.Written})
 	if c.Cause == "" {
 		return Result{}
 	}
@@ -114,6 +117,31 @@ func (c ObserveServer) apply(s *cachesync) Result {
 		} else {
 			s.oldServerNeed(name, c.Cause)
 		}
+	}
+	return Result{}
+}
+
+// NoteWrites sets [Server].Written. It accompanies each entry that may rely on writes to a target, so that a later leader can tell
+// whether the target still has them.
+type NoteWrites struct {
+	Target   string `cbor:"1,keyasint"`
+	Revision uint64 `cbor:"2,keyasint"`
+
+	// Replaces is 0 for a command that can only raise the value. Otherwise the command lowers it, unless it has changed from this one.
+	Replaces uint64 `cbor:"3,keyasint,omitempty"`
+}
+
+func (NoteWrites) kind() Kind { return kindNoteWrites }
+
+func (c NoteWrites) apply(s *cachesync) Result {
+	key := serverKey(ServerTarget, c.Target)
+	target, known := s.servers.get(key)
+
+	raises := c.Replaces == 0 && c.Revision > target.Written
+	lowers := c.Replaces != 0 && c.Replaces == target.Written
+	if known && (raises || lowers) {
+		target.Written = c.Revision
+		s.servers.set(key, target)
 	}
 	return Result{}
 }

@@ -217,21 +217,32 @@ type SettleEvents struct {
 
 	// Repeat means that readers fill the keys, so that each change has to be delivered again: see [Repeat].
 	Repeat bool `cbor:"2,keyasint,omitempty" json:",omitempty"`
+	// Packs makes those rows wait in a [RepeatBatch], which only a cache can use that needs no events for its repeats.
+	Packs bool `cbor:"3,keyasint,omitempty" json:",omitempty"`
 }
 
 func (SettleEvents) kind() Kind { return kindSettleEvents }
 
 func (c SettleEvents) apply(s *cachesync) Result {
 	var r OutboxResult
+	var packed []RowRef
 	for _, a := range c.Events {
 		e, ok := s.settles(a)
 		if !ok {
 			continue
 		}
 		s.dropEvent(a.Row.key(), e)
-		s.settleRepeat(e, c.Repeat)
 		r.Settled++
+
+		switch isNewChange := s.endRepeat(e, c.Repeat); {
+		case isNewChange && c.Packs && len(e.PK) <= PKBytesMax:
+			packed = append(packed, a.Row)
+		case isNewChange:
+			s.repeatSingly(a.Row, s.counters.Now)
+		}
 	}
+
+	s.addBatchesOf(packed)
 	return Result{Outbox: &r}
 }
 
@@ -318,7 +329,7 @@ func (c BuryEvents) apply(s *cachesync) Result {
 		}
 		key := f.Event.Row.key()
 		s.dropEvent(key, e)
-		s.settleRepeat(e, false) // the status reports the dead letter, and its replay is a new change
+		s.endRepeat(e, false) // the status reports the dead letter, and its replay is a new change
 		d := DeadLetter{Mapping: e.Mapping, PK: e.PK, Token: e.Token, Attempts: e.Attempts + 1, Failure: f.Class,
 			Detail: text.Clip(f.Detail, ErrorBytesMax), BuriedAt: s.counters.Now, Index: s.nextRevision()}
 		if c.Shares {

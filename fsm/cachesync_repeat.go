@@ -55,24 +55,23 @@ func (s *cachesync) dropRepeat(r Repeat) {
 	s.repeatSlots -= slotsOf(r.row())
 }
 
-// settleRepeat updates a row's repeat when its event has been delivered. With wanted, a change begins its steps anew.
-func (s *cachesync) settleRepeat(e Event, wanted bool) {
+// endRepeat ends a row's repeat when its event has been delivered, unless it has steps left. It reports whether repeats are wanted, and
+// the event was a new change, for which the caller must begin the steps anew.
+func (s *cachesync) endRepeat(e Event, wanted bool) (isNewChange bool) {
 	if !wanted && s.repeats.len() == 0 {
-		return // the usual case
+		return false // the usual case
 	}
 	row := RowRef{Mapping: e.Mapping, PK: e.PK}
 	old, known := s.repeats.get(row.key())
 	repeated := known && old.Token == e.Token
 	hasStepsLeft := wanted && repeated && old.Step != RepeatLast
 	if e.Drop || hasStepsLeft {
-		return
+		return false
 	}
 	if known {
 		s.dropRepeat(old)
 	}
-	if wanted && !repeated {
-		s.repeatSingly(row, s.counters.Now)
-	}
+	return wanted && !repeated
 }
 
 // repeatSingly lets a row take all its steps for a change at a cluster time. If the row waits already, the later change counts.
@@ -91,8 +90,8 @@ func (s *cachesync) repeatSingly(row RowRef, at uint64) {
 // renewRepeat begins the steps of a row's repeat anew when some of its newer changes have been delivered, as their settlement would.
 func (s *cachesync) renewRepeat(e Event) {
 	old, known := s.repeats.get(eventKey(e.Mapping, e.PK))
-	if known && old.Token != e.Token {
-		s.settleRepeat(e, true)
+	if known && old.Token != e.Token && s.endRepeat(e, true) {
+		s.repeatSingly(old.row(), s.counters.Now)
 	}
 }
 
@@ -157,6 +156,9 @@ func (s *cachesync) dueRepeats(c RepeatEvents, limit int) (rows []RowRef) {
 
 // RepeatsDue reports whether the command would take its step for any row.
 func (s *cachesync) RepeatsDue(c RepeatEvents) bool { return len(s.dueRepeats(c, 1)) > 0 }
+
+// RepeatsAreMany reports whether more than a tenth of the room for repeats is taken, so that further rows should be packed.
+func (s *cachesync) RepeatsAreMany() bool { return s.repeatSlots > s.capacity.pending/4/10 }
 
 // RepeatsAreNearlyFull reports whether less than a tenth of the room for repeats is left, which all mappings share.
 func (s *cachesync) RepeatsAreNearlyFull() bool { return s.repeatSlots > s.capacity.pending/4*9/10 }

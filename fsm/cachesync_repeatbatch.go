@@ -8,7 +8,7 @@ import (
 // The reader of a binary log removes the keys of an adopted cache without events. Those rows still need their repeats, and a [Repeat]
 // for each would cost every node nearly as much as the event that was saved. So the reader logs them in packs, together with its
 // position. The nodes store a pack as it is, and only the leader unpacks it. Only the last step is logged, so a new leader takes
-// the earlier steps again.
+// the earlier steps again. In a bulk change, the rows of delivered events go into such packs too, so that one limit applies to both.
 
 const (
 	// The batches may take repeatBytesPerSlot for each slot of the outbox, which is 32 MB. Beyond that, each row gets a Repeat, of
@@ -17,7 +17,7 @@ const (
 	batchOverheadBytes = 256
 )
 
-// RepeatBatch has rows whose keys were removed without events, and have to be removed again.
+// RepeatBatch has rows whose keys were removed, and have to be removed again.
 type RepeatBatch struct {
 	Pack  RowPack `cbor:"1,keyasint"`
 	At    uint64  `cbor:"2,keyasint"` // cluster time, after the first removals
@@ -82,6 +82,21 @@ func (s *cachesync) addBatch(pack RowPack) {
 	}
 	for _, row := range pack.unpack() {
 		s.repeatSingly(row, s.counters.Now)
+	}
+}
+
+// addBatchesOf is addBatch for rows that are not packed yet.
+func (s *cachesync) addBatchesOf(rows []RowRef) {
+	for len(rows) > 0 {
+		name := rows[0].Mapping
+		var keys []string
+		for ; len(rows) > 0 && rows[0].Mapping == name; rows = rows[1:] {
+			keys = append(keys, rows[0].PK)
+		}
+
+		for _, pack := range PackRows(name, keys) {
+			s.addBatch(pack)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -65,5 +66,31 @@ func TestRepeatBatch_GivesWayToSingleRowsWhenItsMemoryIsUsedUp(t *testing.T) {
 	single, _ := s.Repeat(repeatedRow)
 	if _, needed := s.NeedOf("m"); needed || s.batches.len() != 2 || single.At != s.Now() {
 		t.Errorf("there are %d batches and the repeat %+v; a reconciliation is needed: %t", s.batches.len(), single, needed)
+	}
+}
+
+func TestRepeatBatch_TakesTheRowsOfEventsBeyondTheRoomForSingleOnes(t *testing.T) {
+	t.Parallel()
+	const rounds, rowsAtOnce = 10, 1_000
+	for _, packs := range []bool{true, false} {
+		s := fresh(t, PutMapping{Name: "m"})
+		s.capacity.pending = 4 * 2 * rowsAtOnce // which leaves room for two rounds of single rows
+		m, _ := s.Mapping("m")
+
+		for round := range rounds {
+			enqueue, settle := EnqueueEvents{}, SettleEvents{Repeat: true, Packs: packs}
+			for i := range rowsAtOnce {
+				row := RowRef{Mapping: "m", PK: fmt.Sprintf(`["%d"]`, round*rowsAtOnce+i)}
+				enqueue.Events = append(enqueue.Events, row)
+				settle.Events = append(settle.Events, Settlement{Row: row, Revision: m.Revision, Token: TokenMax})
+			}
+			apply(t, s, 1, Entry{Now: s.Now() + 100, Ops: []Op{{Command: enqueue}, {Command: settle}}})
+		}
+
+		rows, _ := s.Repeats("m")
+		_, isNeeded := s.NeedOf("m")
+		if hasAll := rows == rounds*rowsAtOnce; hasAll != packs || isNeeded == packs {
+			t.Errorf("with packs %t, %d rows wait for their repeats, and a repair is needed: %t", packs, rows, isNeeded)
+		}
 	}
 }

@@ -103,6 +103,7 @@ const (
 	kindEndRemoval
 	kindNoteCrashLoop
 	kindJoinCauses
+	kindNoteWrites
 )
 
 type kindInfo struct {
@@ -197,6 +198,7 @@ var kinds = [256]kindInfo{
 	kindResumeReconciliation:     {"ResumeReconciliation", decodeAs[ResumeReconciliation]},
 	kindPutSchedule:              {"PutSchedule", decodeAs[PutSchedule]},
 	kindJoinCauses:               {"JoinCauses", decodeAs[JoinCauses]},
+	kindNoteWrites:               {"NoteWrites", decodeAs[NoteWrites]},
 	kindDeleteSchedule:           {"DeleteSchedule", decodeAs[DeleteSchedule]},
 
 	kindAcceptInstances: {"AcceptInstances", decodeAs[AcceptInstances]},

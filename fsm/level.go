@@ -79,6 +79,15 @@ func (c PutMapping) withoutReformatted() PutMapping {
 
 func (JoinCauses) level() int { return Level }
 
+func (NoteWrites) level() int { return Level }
+
+func (c SettleEvents) level() int { return levelIf(c.Packs) }
+
+func (c SettleEvents) reduced() Command {
+	c.Packs = false
+	return c
+}
+
 func (c ObserveTable) level() int {
 	return levelIf(c.NeedDamage|c.MissDamage != 0 || c.Misspelled != nil)
 }

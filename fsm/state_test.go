@@ -360,6 +360,9 @@ func (st *story) steering() Command {
 		return DiscardEvents{Rows: []RowRef{st.rowRef()}}
 	case 4:
 		was, _ := st.s.Server(ServerTarget, "cache")
+		if st.r.IntN(3) == 0 {
+			return NoteWrites{Target: "cache", Revision: uint64(st.r.IntN(100)), Replaces: was.Written * uint64(st.r.IntN(2))}
+		}
 		return ObserveServer{Kind: ServerTarget, Name: "cache", Before: was.Identity, Identity: st.name("run", 3), Cause: []Cause{"", "restarted"}[st.r.IntN(2)]}
 	case 5:
 		return ForgetPosition{Source: "main", Reason: "story"}
@@ -387,7 +390,7 @@ func (st *story) settlement() Command {
 		}
 		return RepeatEvents{Mapping: ref.Mapping, Step: RepeatStep(st.r.IntN(6)), Before: st.s.Now()}
 	case 0:
-		return SettleEvents{Events: []Settlement{a}, Repeat: st.r.IntN(4) > 0}
+		return SettleEvents{Events: []Settlement{a}, Repeat: st.r.IntN(4) > 0, Packs: st.r.IntN(4) == 0}
 	case 1:
 		return FailEvents{Events: []Failure{{Event: a, Class: "x", DelayMs: 10, Attempt: true}}}
 	}

@@ -720,7 +720,7 @@ func TestRepeats_LeaveTheirLastRoomToAdoptedCaches(t *testing.T) {
 	other := fsm.RowRef{Mapping: "adopted", PK: row(1).PK}
 	w.enqueue(t, other)
 	harness.Until(t, "the adopted cache has its repeat", func() (isRepeated bool) {
-		w.log.View(func(s *fsm.State) { _, isRepeated = s.Repeat(other) })
+		w.log.View(func(s *fsm.State) { _, isRepeated = s.OldestRepeat(other.Mapping, 0) })
 		return isRepeated
 	})
 }

@@ -336,7 +336,7 @@ func (d *delivery) deliverOffered(ctx context.Context) {
 		}
 	}
 
-	d.final = true
+	d.conclude(d.run)
 	d.run.log.View(func(s *fsm.State) { d.revision = s.Revision() + 1 }) // the caller's progress will be logged after it
 }
 

@@ -7,17 +7,21 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 )
 
-// WrittenSince returns the rows of a target whose keys may have been written since the given time: settled since then,
-// or in a running delivery. covered is false if some may have been forgotten, or were written by another leader. Events
+// WrittenSince returns the rows of a target whose keys this node may have written since the given time: settled since then,
+// or in a running delivery. covered is false if some may have been forgotten, and for the zero time. Events
 // for these rows restore the writes that a target has lost. Do not call it within Log.View.
 func (t *Task) WrittenSince(target string, since time.Time) (rows []fsm.RowRef, covered bool) {
 	t.mu.Lock()
 	r := t.current
-	unlisted := t.unlisted[target]
+	mayKnowAll := since.After(t.endedAt) && !t.unlisted[target].After(since)
 	t.mu.Unlock()
-	if r == nil || unlisted.After(since) {
-		return nil, false
+	if r == nil || !mayKnowAll {
+		return nil, mayKnowAll
 	}
+	if since.Before(r.began) { // this node has delivered nothing in between
+		since = r.began.Add(time.Nanosecond)
+	}
+
 	revisions := map[string]uint64{}
 	t.parts.Log.View(func(s *fsm.State) {
 		s.Mappings("", func(m fsm.Mapping) bool {
@@ -37,6 +41,20 @@ func (t *Task) NoteUnlistedWrite(target string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.unlisted[target] = time.Now()
+	t.writes[target]++
+}
+
+// Writes returns a number that rises after each successful write to a target, and before any entry that relies on that write is proposed.
+func (t *Task) Writes(target string) uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.writes[target]
+}
+
+func (t *Task) countWrite(target string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.writes[target]++
 }
 
 // DeliveredSince reports whether a delivery of a row has ended that began after the given time. Its keys then hold

@@ -58,7 +58,7 @@ func (r *report) log(ctx context.Context, run *run) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, run.cfg.ProposeTimeout)
 	defer cancel()
-	r.final = true
+	r.conclude(run)
 	results, err := run.log.Propose(ctx, ops...)
 	if err != nil {
 		r.proposeErr, r.revision = err, unknownRevision
@@ -67,6 +67,19 @@ func (r *report) log(ctx context.Context, run *run) {
 	for _, result := range results {
 		r.revision = max(r.revision, result.Index)
 	}
+}
+
+// conclude makes the results final. It must come before any entry that relies on them: see [Task.Writes].
+func (r *report) conclude(run *run) {
+	r.final = true
+	if slices.ContainsFunc(r.items, func(it item) bool { return it.hasWritten() }) {
+		run.task.countWrite(r.rule.mapping.Spec().Target)
+	}
+}
+
+// hasWritten reports whether the keys of a row have got what its event has asked for.
+func (it *item) hasWritten() bool {
+	return it.state == itemApplied || it.state == itemSuperseded || it.state == itemDead
 }
 
 func (r *report) ops(run *run) []fsm.Op {
@@ -120,6 +133,9 @@ func (r *report) ops(run *run) []fsm.Op {
 	if settle.Repeat && r.leavesRepeatsToOthers(run) {
 		settle.Repeat = false
 		add(len(settle.Events), observe.RepairNeeded(r.rule.name, fsm.CauseRepeatsFull.Cause()))
+	}
+	if settle.Repeat && r.rule.mapping.OnlyRemoves() {
+		run.log.View(func(s *fsm.State) { settle.Packs = s.RepeatsAreMany() })
 	}
 	if r.rule.waits && r.rule.mapping.NeedsRow() {
 		// The table may fit again by now, and its reconciliation may have passed these rows before their keys were invalidated.
@@ -248,7 +264,7 @@ func (r *report) touched() []settlement {
 	rows := make([]settlement, 0, len(r.items))
 	for i := range r.items {
 		it := &r.items[i]
-		if it.state != itemApplied && it.state != itemSuperseded && it.state != itemDead {
+		if !it.hasWritten() {
 			continue
 		}
 		s := settlement{row: rowOf(it.event), rule: r.rule.revision, imaged: it.origin == originImage}

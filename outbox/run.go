@@ -19,6 +19,7 @@ const never = time.Duration(-1)
 // run is one term of the task. All fields but those noted belong to the goroutine of loop.
 type run struct {
 	task   *Task
+	began  time.Time // after the ledger was made
 	cfg    Config
 	log    leader.Log
 	parts  Parts
@@ -51,7 +52,7 @@ func newRun(t *Task) *run {
 	var revision uint64
 	t.parts.Log.View(func(s *fsm.State) { revision = s.Revision() })
 	return &run{task: t, cfg: t.cfg, log: t.parts.Log, parts: t.parts, logger: t.parts.Logger, ledger: newLedger(t.cfg.RecentRowsMax, revision),
-		timeline: newTimeline(t.cfg.RecentRowsMax), strayBefore: time.Now(),
+		began: time.Now(), timeline: newTimeline(t.cfg.RecentRowsMax), strayBefore: time.Now(),
 		running: map[*report]time.Time{}, offers: make(chan *offer),
 		lanes: map[string]*lane{}, free: t.cfg.BatchesMax, finished: make(chan *report, t.cfg.BatchesMax), circuits: map[circuitName]*circuit{}}
 }

@@ -20,12 +20,15 @@ type Task struct {
 	tallies map[string]*tally // by mapping, since the process started
 	current *run              // nil if none is running
 
+	endedAt  time.Time            // of the last run
+	writes   map[string]uint64    // by target: see Writes
 	unlisted map[string]time.Time // by target: see NoteUnlistedWrite
 }
 
 // New returns a task. It starts nothing.
 func New(cfg Config, parts Parts) *Task {
-	return &Task{cfg: cfg, parts: parts, jitter: rand.Uint64N, tallies: map[string]*tally{}, unlisted: map[string]time.Time{}}
+	return &Task{cfg: cfg, parts: parts, jitter: rand.Uint64N, tallies: map[string]*tally{},
+		writes: map[string]uint64{}, unlisted: map[string]time.Time{}}
 }
 
 // Name is the task's name in logs.
@@ -43,6 +46,9 @@ func (t *Task) become(r *run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.current = r
+	if r == nil {
+		t.endedAt = time.Now()
+	}
 }
 
 // Recent reports whether the row's key may have been written by a delivery that was running at the given revision of

@@ -76,7 +76,7 @@
 //
 // # Orphan keys
 //
-// With the option orphans, the reconciliation then scans the keys of the target. A key belongs to the mapping if it has
+// With the option orphans, the reconciliation then goes through the keys of the target, in a pass that it shares (passes.go). A key belongs to the mapping if it has
 // the mapping's prefix, can be parsed, and renders to the same bytes; others are left alone. If its row does not exist,
 // the key is checked like any other difference, and again after ConfirmMs
 // (TestKeys_FindsEveryKeyWithoutARowAndTouchesNoOther, TestKeys_WhatMovesIsNotOrphan). In an adopted cache, package orphan then

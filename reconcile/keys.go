@@ -26,8 +26,6 @@ const orphansRemembered = 1 << 20
 // one goroutine.
 type keyPhase struct {
 	*reconciliation
-	scanner  rediscache.Scanner
-	prefixes []string
 
 	at     fsm.KeyCursor // after the last key that was scanned; the counts belong to its Life
 	window keyWindow
@@ -52,7 +50,6 @@ func (p *reconciliation) compareKeys(ctx context.Context, parts Parts) error {
 	if err != nil {
 		return err
 	}
-	defer k.scanner.Close()
 	if err := k.seekOrphans(ctx); err != nil {
 		return err
 	}
@@ -74,11 +71,11 @@ func (p *reconciliation) compareKeys(ctx context.Context, parts Parts) error {
 
 func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	spec := p.mapping.Spec()
-	k := &keyPhase{reconciliation: p, prefixes: p.mapping.Prefixes(), at: p.logged.Scan, known: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
+	k := &keyPhase{reconciliation: p, at: p.logged.Scan, known: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
 	switch {
 	case p.logged.From != "" || p.logged.To != "" || p.logged.SamplePPM%1_000_000 != 0:
 		return nil, &failure{"not_comparable: keys without a row have no place in a range or a sample of the table"}
-	case slices.Contains(k.prefixes, "") && spec.OwnsPrefix:
+	case slices.Contains(p.mapping.Prefixes(), "") && spec.OwnsPrefix:
 		return nil, &failure{"not_comparable: a key template begins with a column, so no prefix is the cache's own"}
 	}
 	k.approval = p.presentApproval()
@@ -88,7 +85,6 @@ func newKeyPhase(p *reconciliation) (*keyPhase, error) {
 	if p.seeksLateRows() {
 		k.suspects.HasRow = func(found compare.RowOfKey) { k.withRow = append(k.withRow, found) }
 	}
-	k.scanner = rediscache.Scanner{Target: p.target, Pattern: patternOf(k.prefixes), Cursor: k.at.Cursor, Life: k.at.Life, Strides: true}
 	return k, nil
 }
 
@@ -195,8 +191,7 @@ func (k *keyPhase) scanPart(ctx context.Context) error {
 	if _, err := k.mappingRecord(); err != nil {
 		return err
 	}
-	isFirst := k.at.Cursor == 0
-	if !isFirst {
+	if isFirst := k.at.Cursor == 0; !isFirst {
 		if err := k.awaitTurn(ctx); err != nil {
 			return err
 		}
@@ -224,14 +219,11 @@ func (k *keyPhase) scanPart(ctx context.Context) error {
 	err := k.retry(ctx, laneJudge, func() error {
 		return limit.run(ctx, func() error {
 			began = time.Now()
-			return k.unlessOptional(k.scanner.Run(ctx, take))
+			return k.unlessOptional(k.keys.Run(ctx, take))
 		})
 	})
 	if ended(k.at) {
 		k.endTurn()
-	}
-	if isFirst || ended(k.at) || !k.hasTurn() { // a scanner that waits must not keep a connection from the deliveries
-		k.scanner.Close()
 	}
 	if err := cmp.Or(err, stopped); err != nil {
 		return err
@@ -265,11 +257,6 @@ func (k *keyPhase) restart() {
 	k.window = keyWindow{anew: true}
 }
 
-// mine reports whether a key has the prefix of the mapping's keys.
-func (k *keyPhase) mine(key string) bool {
-	return slices.ContainsFunc(k.prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
-}
-
 // judgePart parses keys, and reads the rows of those that belong to the mapping.
 func (k *keyPhase) judgePart(ctx context.Context, part *keyPart, keys []string) error {
 	done := func(s *compare.Suspect, outcome compare.Outcome, seen *compare.Reading) {
@@ -277,9 +264,6 @@ func (k *keyPhase) judgePart(ctx context.Context, part *keyPart, keys []string) 
 	}
 	var suspects []*compare.Suspect
 	for _, key := range keys {
-		if !k.mine(key) {
-			continue
-		}
 		part.counts.Matched++
 		tuple, ok := k.mapping.ParseInAnyCase(key)
 		if !ok {

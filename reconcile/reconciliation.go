@@ -18,6 +18,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
 	"github.com/quiescehq/quiesce/internal/cache/doubt"
+	"github.com/quiescehq/quiesce/internal/cache/keyscan"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/explain"
@@ -46,8 +47,10 @@ type reconciliation struct {
 	comparer     *compare.Comparer // used only by judge
 	source       Source
 	target       Target
+	keys         *keyscan.Member // nil unless it looks for keys without a row
 
 	hasTurn func() bool
+	passes  map[string]*keyscan.Passes // by target
 	limits  *serverLimits
 	gauge   *gauge
 	brake   brake
@@ -90,7 +93,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
 			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision), memory: t.memoryOf(record.ID),
 			shared: t.shared, removals: t.removals, incidents: t.Incidents,
-			limits: &t.limits, gauge: t.gauge, hasTurn: func() bool { return t.hasTurn(record.ID) }}
+			passes: t.passes, limits: &t.limits, gauge: t.gauge, hasTurn: func() bool { return t.hasTurn(record.ID) }}
 		p.setPace()
 		err := p.work(ctx, t.Parts)
 		p.endTurn()
@@ -116,6 +119,10 @@ func (t *Task) record(id uint64) (p fsm.Reconciliation) {
 // work runs the reconciliation from its cursor to the end, and logs the end.
 func (p *reconciliation) work(ctx context.Context, parts Parts) error {
 	err := p.prepare(ctx, parts)
+	if err == nil && p.logged.Orphans {
+		p.keys = p.joinPass(parts)
+		defer p.keys.Leave()
+	}
 	if err == nil && p.logged.Phase == fsm.ReconciliationRows && p.comparesRows() {
 		if err = p.compareTable(ctx); err == nil {
 			err = p.removeTableKeys(ctx)

@@ -55,14 +55,13 @@ type cachedKey struct {
 	tuple []string
 }
 
-// listKeys returns the keys that fit a template. It gives up if they are many, or Redis does not list them.
+// listKeys returns the keys that fit a template. It gives up if they are many, or Redis does not list them. The second phase gets the
+// same keys, and so needs no further pass.
 func (p *reconciliation) listKeys(ctx context.Context) (keys []cachedKey, complete bool) {
 	limit := int(min(p.estimate/sparseRowsPerKeyMin, sparseKeysMax))
-	scanner := rediscache.Scanner{Target: p.target, Pattern: patternOf(p.mapping.Prefixes())}
-	defer scanner.Close()
 
 	complete = true
-	err := scanner.Run(ctx, func(batch rediscache.Scanned) bool {
+	err := p.keys.Peek(ctx, func(batch rediscache.Scanned) bool {
 		for _, name := range batch.Keys {
 			tuples, hasAll := p.mapping.TuplesOf(name)
 			complete = complete && hasAll

@@ -13,6 +13,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/incident"
 	"github.com/quiescehq/quiesce/internal/cache/compare"
+	"github.com/quiescehq/quiesce/internal/cache/keyscan"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/cache/spot"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
@@ -50,6 +51,9 @@ type Parts struct {
 	Deleted func(target string)
 	// Found is told of the differences that spot checks have confirmed, and decides on their repair.
 	Found func(ctx context.Context, mapping string, found spot.Found) (spot.Remedy, error)
+	// ReadyRepairs returns the caches whose repair will look for keys without a row, and has begun or only waits for others to end.
+	// Each has the time since when that is so. It is not called within Log.View.
+	ReadyRepairs func() map[string]time.Time
 	// DeliverRead fills keys without events if it can, and returns the other rows: see outbox.Task.DeliverRead.
 	DeliverRead func(ctx context.Context, read mapping.Read, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
 }
@@ -59,8 +63,9 @@ type Task struct {
 	config Config
 	Parts
 
-	shared    *rate.Limiter // for the keys that all reconciliations read; nil: no limit
-	removals  *rate.Limiter // for the keys that they remove without being asked; nil: no limit
+	shared    *rate.Limiter              // for the keys that all reconciliations read; nil: no limit
+	removals  *rate.Limiter              // for the keys that they remove without being asked; nil: no limit
+	passes    map[string]*keyscan.Passes // by target
 	limits    serverLimits
 	gauge     *gauge
 	agreement *agreement
@@ -82,6 +87,7 @@ func New(config Config, parts Parts) (*Task, error) {
 
 	isSaturated := func(ctx context.Context, target string) bool { return parts.Targets[target].IsSaturated(ctx) }
 	return &Task{config: config, Parts: parts, shared: newLimiter(uint64(config.KeysPerSecond)), removals: newLimiter(uint64(config.RemovalsPerSecond)),
+		passes:   parts.newPasses(),
 		gauge:    &gauge{config: config, log: parts.Log, isSaturated: isSaturated, latencies: map[string][]latencyReading{}},
 		relapses: map[uint64]*compare.Relapses{}, memories: map[uint64]*recollection{},
 		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
@@ -96,6 +102,7 @@ func (t *Task) Run(ctx context.Context) error {
 	wake, stop := t.Log.Watch("reconciliations", "")
 	defer stop()
 	defer t.forgetEnded(nil)
+	defer t.forgetUnexpectedKeys()
 	group, ctx := errgroup.WithContext(ctx)
 	s := &supervisor{task: t, group: group, ended: make(chan ending), active: map[uint64]context.CancelFunc{},
 		asking: map[uint64]context.CancelFunc{}, windows: windows{}}
@@ -198,6 +205,7 @@ func (s *supervisor) followQuestions(ctx context.Context, last ending) {
 	})
 
 	s.task.forgetEnded(unfinished)
+	s.task.forgetUnexpectedKeys()
 
 	for index, cancel := range s.asking {
 		if _, isOpen := open[index]; !isOpen {

@@ -180,15 +180,8 @@ func (n *Node) Run(ctx context.Context) error {
 		return nil
 	})
 	err := group.Wait()
-
-	marking, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastMarkersWithin)
-	defer cancel()
-	n.present.Load().failovers.AdvanceMarkers(marking)
 	return errors.Join(err, n.close())
 }
-
-// lastMarkersWithin is how long a Redis that hangs can delay the exit of a node.
-const lastMarkersWithin = 300 * time.Millisecond
 
 // exposed is the warning about config.Config.Exposed.
 const exposed = "everybody on this machine can read the passwords in the configuration: chmod o-r, or write ${file:PATH} in their place"

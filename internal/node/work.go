@@ -66,6 +66,7 @@ type work struct {
 type wiring struct {
 	*work
 	log      *replica.Replica
+	journal  *failover.Journal // the log of the tasks whose entries rely on writes to a target
 	logger   *slog.Logger
 	compiled *mapping.Cache
 	progress chan struct{} // delivery and the readers wake the barriers through it
@@ -93,6 +94,8 @@ func (w *work) openTasks(log *replica.Replica, prober *reach.Prober, errorRates 
 	w.prober = prober
 	wire.incidents = &incident.Board{Address: w.servers.address}
 	wire.unkeyed = &observe.UnkeyedChanges{Log: log}
+	wire.journal = &failover.Journal{Log: log, Targets: slices.Collect(maps.Keys(w.servers.targets)),
+		Writes: func(target string) uint64 { return wire.delivery.Writes(target) }}
 
 	// Write changed rows to Redis, unless another cache has claimed the keys.
 	wire.openClaims()
@@ -153,7 +156,7 @@ func (w *wiring) openDelivery() {
 	w.queryCaches = querycache.New(w.log, w.servers.targets, w.logger)
 
 	w.delivery = outbox.New(outbox.Default(), outbox.Parts{
-		Log:             w.log,
+		Log:             w.journal,
 		Logger:          w.logger,
 		Sources:         each(w.servers.sources, func(s *mysql.Source) outbox.Source { return s }),
 		Targets:         each(w.servers.targets, outbox.Redis),
@@ -196,7 +199,7 @@ func (w *wiring) openReconciler() (err error) {
 		CheckTable: w.tableChecks.Check}
 
 	w.reconciler, err = reconcile.New(w.servers.cfg.Reconciliations(), reconcile.Parts{
-		Log:             w.log,
+		Log:             w.journal,
 		Sources:         each(w.servers.sources, func(s *mysql.Source) reconcile.Source { return s }),
 		Targets:         each(w.servers.targets, func(t rediscache.Target) reconcile.Target { return t }),
 		Shards:          w.servers.shards,
@@ -214,6 +217,7 @@ func (w *wiring) openReconciler() (err error) {
 		Holds:           w.claims.Holds,
 		Deleted:         w.delivery.NoteUnlistedWrite,
 		Found:           spotRepairs.RepairSpotted,
+		ReadyRepairs:    func() map[string]time.Time { return w.caches.ReadyRepairs() },
 	})
 	return err
 }
@@ -221,9 +225,9 @@ func (w *wiring) openReconciler() (err error) {
 // openCacheAside builds the tasks for caches that applications fill: the delayed second invalidation, and the check that
 // their key templates match keys in Redis.
 func (w *wiring) openCacheAside() {
-	w.repeats = repeat.New(w.log, w.servers.horizons, w.delivery.RemoveAgain, w.logger)
+	w.repeats = repeat.New(w.journal, w.servers.horizons, w.delivery.RemoveAgain, w.logger)
 	w.scout = adopt.NewScout(adopt.ScoutParts{
-		Log:       w.log,
+		Log:       w.journal,
 		Rows:      w.servers.shards,
 		Targets:   w.servers.targets,
 		Mappings:  w.compiled,
@@ -248,7 +252,7 @@ func (w *wiring) openScan() {
 func (w *wiring) openFailover() (err error) {
 	w.freshness = watermark.NewOffers(maps.Keys(w.servers.cfg.Targets))
 	w.failovers, err = failover.New(failover.Default(), failover.Parts{
-		Log:           w.log,
+		Log:           w.journal,
 		Logger:        w.logger,
 		Sources:       each(w.servers.sources, func(s *mysql.Source) failover.Source { return s }),
 		Targets:       each(w.servers.targets, func(t rediscache.Target) failover.Target { return t }),

@@ -17,7 +17,8 @@
 //
 // For a source, the task compares the histories (GTIDs). If a restarted or new server lacks commits of the old one, or
 // has no history, the source's mappings need reconciliation. After a restart of the same server, the reader of its binary log decides
-// for the mappings that it captures, also under a new leader. See reboot.go for the same case in Redis.
+// for the mappings that it captures, also under a new leader. For Redis, a new leader compares the marker with the revision that the
+// [Journal] has logged, and reboot.go keeps the two equal through a clean stop.
 //
 // A load balancer leaves open connections with the former server, so only a new connection shows where an address leads.
 // After a planned switch, the leader reconnects as soon as the former primary answers as a replica (Redis), or with

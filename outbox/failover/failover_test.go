@@ -41,6 +41,7 @@ type memory struct {
 	rows    []fsm.RowRef
 	covered bool
 	asked   []time.Time
+	writes  atomic.Uint64
 }
 
 func newMemory(t *testing.T) *memory {
@@ -54,7 +55,7 @@ func newMemory(t *testing.T) *memory {
 func (m *memory) newTask(t *testing.T, config Config, sources map[string]Source, targets map[string]Target) *Task {
 	t.Helper()
 	task, err := New(config, Parts{
-		Log:           m,
+		Log:           &Journal{Log: m, Targets: []string{"cache"}, Writes: func(string) uint64 { return m.writes.Load() }},
 		Logger:        slog.New(slog.DiscardHandler),
 		Targets:       targets,
 		Sources:       sources,

@@ -12,7 +12,7 @@ import (
 
 // stamp is the value of a marker. A server that has it has every delivery that had ended before it was made.
 type stamp struct {
-	revision uint64        // see lastWritten
+	revision uint64        // see requiredRevision
 	run      string        // of the task that made it
 	after    time.Duration // since that run began
 	slots    string        // that its server had; see rediscache.Server
@@ -42,7 +42,6 @@ type observation struct {
 	markers  []rediscache.Marker // none if the account may not read them
 	was      string              // the stored identity; "" if there is none
 	expected []string            // keys of the markers that were written
-	written  uint64              // see lastWritten
 }
 
 // loss describes which writes a target may have lost.
@@ -59,6 +58,8 @@ type judge struct {
 	last     map[string]stamp // by the keys of markers
 	previous rediscache.Identity
 	lookedAt time.Time // when previous was asked
+
+	inherited uint64 // the revision that the writes of earlier runs require
 }
 
 func (j *judge) lossOf(seen observation) (out loss) {
@@ -84,12 +85,10 @@ func (j *judge) lossOf(seen observation) (out loss) {
 		case !replaced && has.revision >= last.revision && (!remembered || has.slots == last.slots):
 		case otherSlots: // keys that came with a slot were no deliveries, so they cannot be repeated
 			return loss{why: why + " after slots had moved"}
-		case has.run == j.run:
-			if since := j.began.Add(has.after); out.why == "" || since.Before(out.since) {
-				out = loss{why: why, since: since}
-			}
-		case has.revision < seen.written:
+		case has.run != j.run && has.revision < j.inherited:
 			return loss{why: why + ", and may lack writes of an earlier leader"}
+		case out.why == "" || j.timeOf(has).Before(out.since):
+			out = loss{why: why, since: j.timeOf(has)}
 		}
 	}
 	switch {
@@ -107,6 +106,14 @@ func (j *judge) lossOf(seen observation) (out loss) {
 		return loss{why: why + ", and has lost its data", since: out.since, emptied: true}
 	}
 	return out
+}
+
+// timeOf returns the time before which a server with a stamp has all deliveries of this run.
+func (j *judge) timeOf(has stamp) time.Time {
+	if has.run != j.run {
+		return j.began
+	}
+	return j.began.Add(has.after)
 }
 
 // restartedEmpty reports whether a server has started since the last look, and without keys. It then has only what readers and

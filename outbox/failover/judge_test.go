@@ -37,7 +37,7 @@ func TestJudge_TheWorstOfSeveralServersCounts(t *testing.T) {
 	t.Parallel()
 	was := identity(rediscache.Server{Addr: "a:1", RunID: "a"}, rediscache.Server{Addr: "b:1", RunID: "b"})
 	other := identity(was.Servers[0], rediscache.Server{Addr: "c:1", RunID: "c"})
-	j := judge{run: "own", began: time.Now(), last: map[string]stamp{"a": {revision: 9}, "b": {revision: 9}}}
+	j := judge{run: "own", began: time.Now(), inherited: 9, last: map[string]stamp{"a": {revision: 9}, "b": {revision: 9}}}
 	for name, c := range map[string]struct {
 		id      rediscache.Identity
 		a, b    string
@@ -52,12 +52,13 @@ func TestJudge_TheWorstOfSeveralServersCounts(t *testing.T) {
 		"a dump is loaded without a restart": {id: was, a: "5 own 50", b: "9 own 90", lost: true, since: 50},
 		"one is flushed":                     {id: was, a: "9 own 90", lost: true, emptied: true},
 		"one is flushed, one went back":      {id: was, a: "5 own 50", lost: true},
-		"no writes since an earlier leader":  {id: other, a: "9 earlier 1", b: "9 earlier 1"},
+		"no writes since an earlier leader":  {id: other, a: "9 earlier 1", b: "9 earlier 1", lost: true}, // only this run's writes
 		"writes since an earlier leader":     {id: other, a: "9 earlier 1", b: "8 earlier 1", lost: true},
 	} {
-		got := j.lossOf(observation{was: describe(was), id: c.id, written: 9, expected: []string{"a", "b"},
+		got := j.lossOf(observation{was: describe(was), id: c.id, expected: []string{"a", "b"},
 			markers: []rediscache.Marker{{Key: "a", Value: c.a}, {Key: "b", Value: c.b}}})
-		if (got.why != "") != c.lost || got.emptied != c.emptied || max(0, got.since.Sub(j.began)) != c.since {
+		isKnown := c.since > 0 || name == "no writes since an earlier leader"
+		if (got.why != "") != c.lost || got.emptied != c.emptied || max(0, got.since.Sub(j.began)) != c.since || got.since.IsZero() == isKnown {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -81,8 +82,8 @@ func TestJudge_KeysThatCameWithASlot(t *testing.T) {
 		"a new primary that has just started":  {id: identity(a, young), marker: "9 own 90 before", lost: true},
 	} {
 		last, _ := parseStamp(c.marker)
-		j := judge{run: "own", began: time.Now(), lookedAt: time.Now(), last: map[string]stamp{"a": last}}
-		seen := observation{was: describe(identity(a)), id: c.id, written: 9, expected: []string{"a"},
+		j := judge{run: "own", began: time.Now(), inherited: 9, lookedAt: time.Now(), last: map[string]stamp{"a": last}}
+		seen := observation{was: describe(identity(a)), id: c.id, expected: []string{"a"},
 			markers: []rediscache.Marker{{Key: "a", Addr: a.Addr, Value: c.marker}}}
 		if len(c.id.Servers) > 1 {
 			seen.markers = append(seen.markers, rediscache.Marker{Key: "b", Addr: "b:1"})

@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/fsm"
@@ -105,32 +103,7 @@ func TestMarker_NewLeaderJudgesAServerThatWasReplacedWhileNobodyLed(t *testing.T
 		}
 		server.Kill()
 		server.Start()
-		w.watch = newTargetWatch(w.watch.task, "cache")
-		w.look()
-		w.wantNeeds(want)
-	}
-}
-
-func TestMarker_ServerThatIsOlderThanTheTermCanLackOnlyEarlierWrites(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	for want, writesEarlier := range map[string]bool{"": false, "orders pages": true} {
-		server := services.OwnRedis(t)
-		w := newMarked(t, rediscache.Config{Addr: server.Addr})
-		w.do(server.Addr, "SAVE")
-		if writesEarlier {
-			w.Must(t, fsm.EnqueueEvents{Events: []fsm.RowRef{{Mapping: "orders", PK: `["1"]`}}})
-		}
-		server.Kill()
-		server.Start()
-		harness.Until(t, "the uptime proves that Redis is older than the term", func() bool {
-			seconds, _ := strconv.Atoi(server.Info("server", "uptime_in_seconds"))
-			_, err := w.watch.target.Identity(t.Context()) // replaces the broken connection, so that the first look succeeds
-			return seconds >= 3 && err == nil
-		})
-
-		w.watch = newTargetWatch(w.watch.task, "cache")
-		w.Must(t, fsm.EnqueueEvents{Events: []fsm.RowRef{{Mapping: "orders", PK: `["2"]`}}})
+		w.newTerm()
 		w.look()
 		w.wantNeeds(want)
 	}

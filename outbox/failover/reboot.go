@@ -2,62 +2,105 @@ package failover
 
 import (
 	"context"
+	"errors"
+	"math"
+	"net"
 	"slices"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
 )
 
-// A new leader remembers no deliveries. If it finds that Redis was restarted, the marker must cover all that earlier leaders have
-// logged, or the caches are repaired. A marker is up to a second old, so the reboot of a busy installation needs two more steps.
+// A marker is up to a second old, and only this leader remembers the deliveries since then. If both the leader and the target stop, the
+// next leader would have to repair the caches. So whichever of them stops first, the leader closes that gap: it advances the markers
+// at the end of its term, and it turns those deliveries into events again when the target stops.
 
-// AdvanceMarkers brings the markers up to date that no later leader has taken over. Call it when the node has stopped for good, and Run
-// has returned. It logs nothing, and a failure only costs a repair after the next restart of that target.
-func (t *Task) AdvanceMarkers(ctx context.Context) {
-	var targets sync.WaitGroup
-	for _, w := range t.lastWatches {
-		targets.Go(func() { w.advanceMarkers(ctx) })
-	}
-	targets.Wait()
-}
+const (
+	// lastMarkersWithin is how long a Redis that hangs can delay the end of a term.
+	lastMarkersWithin = 300 * time.Millisecond
 
-func (w *targetWatch) advanceMarkers(ctx context.Context) {
-	if len(w.marked) == 0 {
+	// requeueWithin is how long after the last good look rows are enqueued again. The other primaries of a Redis Cluster go on
+	// taking writes, which must not be repeated for as long as one of them is down.
+	requeueWithin = 5 * time.Second
+)
+
+// markLast brings the markers up to date when the term has ended. It logs nothing, and a failure only costs a repair after the next
+// restart of the target.
+func (w *targetWatch) markLast(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastMarkersWithin)
+	defer cancel()
+
+	known, used := w.task.named(fsm.ServerTarget, w.name)
+	markerRecord, _ := w.task.named(fsm.ServerTarget, w.name+markersSuffix)
+	now := w.stampAt(time.Now())
+	now.revision = max(now.revision, w.task.Log.promise(w.name))
+	if marked, _ := w.oldestMarker(); !used || marked >= now.revision {
 		return
 	}
 
-	now := stamp{run: w.run, after: time.Since(w.began)}
-	w.task.Log.View(func(s *fsm.State) { now.revision = lastWritten(s) })
-	id, err := w.target.Identity(ctx)
 	// A server that was restarted or replaced since the last look may lack writes, and a new marker would hide that from the next leader.
-	if err != nil || describe(id) != describe(w.previous) {
+	id, err := w.target.Identity(ctx)
+	if err != nil || describe(id) != known.Identity {
 		return
 	}
 
-	// A marker that has gone back, or has another leader's stamp, is evidence that must stay.
-	seen := observation{id: id, was: describe(id), expected: w.marked}
-	seen.markers, err = w.target.Markers(ctx, w.task.Log.ClusterID(), w.marked)
-	isForeign := func(m rediscache.Marker) bool {
+	// A marker that has gone back, or has a later leader's stamp, is evidence that must stay.
+	seen := observation{id: id, was: known.Identity, expected: strings.Fields(markerRecord.Identity)}
+	seen.markers, err = w.target.Markers(ctx, w.task.Log.ClusterID(), seen.expected)
+	hasChanged := func(m rediscache.Marker) bool {
 		has, _ := parseStamp(m.Value)
-		return has.run != w.run
+		last, isRemembered := w.last[m.Key]
+		return isRemembered && has != last
 	}
-	if err == nil && !slices.ContainsFunc(seen.markers, isForeign) && w.lossOf(seen).why == "" {
+	if err == nil && !slices.ContainsFunc(seen.markers, hasChanged) && w.lossOf(seen).why == "" {
 		_, _ = w.mark(ctx, seen, now)
 	}
 }
 
-// writtenBeforeRestart returns the revision that the markers of a restarted target must have. If all its servers were already running
-// when this term began, the entries of this term followed only writes that they still have.
-func (w *targetWatch) writtenBeforeRestart(id rediscache.Identity) (revision uint64) {
-	// Uptime is the difference of two whole seconds, so it can be a second too long.
-	startedInThisTerm := func(s rediscache.Server) bool { return s.Uptime-time.Second < time.Since(w.began) }
-	isFirstAttempt := w.looks == 1 // after a failed one, the address may have moved to a replica
-	if isFirstAttempt && !slices.ContainsFunc(id.Servers, startedInThisTerm) {
-		return w.inherited
+// hasStopped reports whether a server has closed or refused a connection. One that is only slow must not get further work.
+func hasStopped(err error) bool {
+	network, isNetwork := errors.AsType[net.Error](err)
+	timedOut := isNetwork && network.Timeout()
+	return errors.Is(err, rediscache.ErrUnreachable) && !timedOut
+}
+
+// requeueUnmarked enqueues the rows that were delivered after the markers, and then logs that these markers are enough.
+func (w *targetWatch) requeueUnmarked(ctx context.Context) {
+	journal := w.task.Log
+	marked, since := w.oldestMarker()
+	writes := journal.Writes(w.name)
+	known, _ := w.task.named(fsm.ServerTarget, w.name)
+
+	// Without a revision in the state, the next leader judges by lastWritten, which no event can lower.
+	isEnough := known.Written <= marked && journal.covers(w.name, writes)
+	if marked == 0 || known.Written == 0 || isEnough || time.Since(w.lookedAt) > requeueWithin {
+		return
+	}
+	if !w.task.repeat(ctx, since, func(m fsm.Mapping) bool { return m.Target == w.name }) {
+		return
 	}
 
-	w.task.Log.View(func(s *fsm.State) { revision = lastWritten(s) })
-	return revision
+	// A write that ends after this check requires a higher revision, so its entry either undoes this command or makes it fail.
+	known, _ = w.task.named(fsm.ServerTarget, w.name)
+	if journal.Writes(w.name) == writes {
+		_, _ = w.task.propose(ctx, fsm.NoteWrites{Target: w.name, Revision: marked, Replaces: known.Written}) // the next look tries again
+	}
+}
+
+// oldestMarker returns the revision and the time that all markers had at the last look. The revision is 0 if none is known.
+func (w *targetWatch) oldestMarker() (revision uint64, at time.Time) {
+	if len(w.last) == 0 {
+		return 0, time.Time{}
+	}
+
+	revision, at = math.MaxUint64, time.Now()
+	for _, has := range w.last {
+		revision = min(revision, has.revision)
+		if w.timeOf(has).Before(at) {
+			at = w.timeOf(has)
+		}
+	}
+	return revision, at
 }

@@ -30,17 +30,12 @@ type targetWatch struct {
 	target Target
 	judge
 	watermarks
-
-	// These are for reboots.
-	inherited uint64 // see lastWritten; from the beginning of this run
-	looks     int
-	marked    []string // the keys of the markers
 }
 
 func newTargetWatch(t *Task, name string) *targetWatch {
 	w := &targetWatch{task: t, name: name, target: t.Targets[name], judge: judge{run: rand.Text(), began: time.Now(), last: map[string]stamp{}},
 		watermarks: watermarks{texts: map[string]string{}}}
-	t.Log.View(func(s *fsm.State) { w.inherited = lastWritten(s) })
+	t.Log.View(func(s *fsm.State) { w.inherited = requiredRevision(s, name) })
 	return w
 }
 
@@ -61,24 +56,27 @@ func (w *targetWatch) serve(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+	w.markLast(ctx)
 }
 
 // look reads the markers, logs what follows from them, and only then writes new ones. So a leader that dies in between
 // leaves the evidence to the next one.
 func (w *targetWatch) look(ctx context.Context) {
 	asked := time.Now()
-	w.looks++
 	w.markers = nil // nothing is published after a look that has failed
 	known, used := w.task.named(fsm.ServerTarget, w.name)
 	markerRecord, _ := w.task.named(fsm.ServerTarget, w.name+markersSuffix)
 	// Make the stamp before asking Redis. A later stamp could cover writes that Redis has lost after its response.
-	now := stamp{run: w.run, after: asked.Sub(w.began)}
-	w.task.Log.View(func(s *fsm.State) { now.revision = lastWritten(s) })
+	now := w.stampAt(asked)
 
 	call, cancel := context.WithTimeout(ctx, 2*w.task.config.CallTimeout)
 	defer cancel()
 	id, err := w.target.Identity(call)
 	w.noteIncident(call, id, err)
+	if hasStopped(err) {
+		w.requeueUnmarked(ctx)
+	}
+
 	isReadyPrimary := err == nil && id.Life != "" && id.Role == rediscache.RolePrimary && !id.Loading
 	needsWatching := used || markerRecord.Identity != ""
 	if !isReadyPrimary || !needsWatching {
@@ -104,7 +102,6 @@ func (w *targetWatch) look(ctx context.Context) {
 		return
 	}
 
-	seen.written = w.writtenBeforeRestart(id)
 	w.task.noteHeadroom(w.name, id)
 	lost := w.lossOf(seen)
 	// Stop unless the loss is logged. New markers would erase its evidence, and barriers would pass over the stale keys.
@@ -115,7 +112,6 @@ func (w *targetWatch) look(ctx context.Context) {
 	w.previous, w.lookedAt = id, asked
 
 	keys, unwritten := w.mark(ctx, seen, now)
-	w.marked = keys
 	if !w.task.observe(ctx, markerRecord, strings.Join(keys, " "), "") {
 		return
 	}
@@ -156,10 +152,11 @@ func onEachPrimary(id rediscache.Identity, words []string) string {
 	return strings.Join(commands, " && ")
 }
 
-// lastWritten returns the revision of the last entry that may have followed writes to a target. Rows that are delivered without
-// events only move the position in a binary log, or the cursor of a fill or of a fan-out.
-func lastWritten(s *fsm.State) uint64 {
-	return max(s.Modified("events"), s.Modified("positions"), s.Modified("reconciliations"), s.Modified("fan_outs"), s.Modified("repeat_batches"))
+// stampAt returns a stamp for the deliveries that have ended by now, which is the given time.
+func (w *targetWatch) stampAt(now time.Time) stamp {
+	made := stamp{run: w.run, after: now.Sub(w.began)}
+	w.task.Log.View(func(s *fsm.State) { made.revision = max(lastWritten(s), requiredRevision(s, w.name)) })
+	return made
 }
 
 // repair logs the consequences of a loss and the target's identity. It returns false if the log did not take them.

@@ -29,9 +29,6 @@ func (s *Scanner) RunSearches(ctx context.Context, searches []*Search, within ti
 	pace := s.sweep.pace()
 	pace.mayGrow, pace.skims = true, true
 
-	for _, search := range searches {
-		search.texts = textsOf(search.Pattern)
-	}
 	left := newSearchSet(searches)
 	s.Pattern = left.pattern()
 
@@ -47,6 +44,27 @@ func (s *Scanner) RunSearches(ctx context.Context, searches []*Search, within ti
 		}
 		return len(left.all) > 0 && time.Now().Before(end)
 	})
+}
+
+// Next examines the next keys for some searches, and returns them as a batch without its keys. Unlike [Scanner.RunSearches], it lets the
+// caller change the searches after each batch.
+func (s *Scanner) Next(ctx context.Context, searches []*Search) (next Scanned, err error) {
+	if err := s.open(ctx); err != nil {
+		return next, err
+	}
+	pace := s.sweep.pace()
+	pace.mayGrow, pace.skims = true, len(searches) > 1
+
+	all := newSearchSet(searches)
+	s.Pattern = all.pattern()
+	err = s.Run(ctx, func(batch Scanned) bool {
+		for _, key := range batch.Keys {
+			all.offer(key)
+		}
+		next = Scanned{Looked: batch.Looked, Cursor: batch.Cursor, Life: batch.Life}
+		return false
+	})
+	return next, err
 }
 
 // textsOf splits a pattern at its stars.
@@ -94,6 +112,9 @@ type searchSet struct {
 func newSearchSet(searches []*Search) searchSet {
 	set := searchSet{all: slices.DeleteFunc(slices.Clone(searches), isOver), byHead: map[string][]*Search{}}
 	for i, search := range set.all {
+		if search.texts == nil {
+			search.texts = textsOf(search.Pattern)
+		}
 		if i == 0 || len(search.texts[0]) < set.headBytes {
 			set.headBytes = len(search.texts[0])
 		}

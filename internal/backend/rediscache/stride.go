@@ -12,7 +12,7 @@ const (
 	strideFactor = 5
 )
 
-// stride chooses how many keys the server examines in one call of SCAN. Each of hundreds of small caches scans the keys of all others,
+// stride chooses how many keys the server examines in one call of SCAN. A small cache has to scan the keys of all others,
 // and at a distance nearly all of that time goes into round trips.
 type stride struct {
 	mayGrow  bool

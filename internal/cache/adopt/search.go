@@ -17,8 +17,12 @@ import (
 // A misspelled template would look like a cache that is in step. So the Scout looks for keys of each template, and logs whether all
 // have had some.
 
-// weighEvery is how often a long search decides on the keys that it has had so far.
-const weighEvery = 2 * time.Second
+const (
+	// weighEvery is how often a long search decides on the keys that it has had so far.
+	weighEvery = 2 * time.Second
+	// slowFailureMin is how long a failed lookup must have taken to end a search.
+	slowFailureMin = 500 * time.Millisecond
+)
 
 // searchTemplates takes keys until each template has enough of them.
 func (w *watch) searchTemplates(ctx context.Context) []keyscan.Reader {
@@ -74,8 +78,16 @@ func (w *watch) countKeys(ctx context.Context, batch keyscan.Batch, isComplete b
 	x.cost, x.denied = costOf(batch.Pass), false
 	isWanted := func(at int) bool { return x.wantsKeys(spec, at) }
 	for _, key := range batch.Keys {
-		if at := x.counter.templateFor(ctx, key, isWanted); at >= 0 && isWanted(at) {
-			_ = x.counter.count(ctx, &x.counts[at], at, key) // a later key decides
+		began := time.Now()
+		at := x.counter.templateFor(ctx, key, isWanted)
+		if at < 0 || !isWanted(at) {
+			continue
+		}
+
+		// After a quick failure, a later key decides. But a locked table costs a timeout for each key, which all other caches wait for.
+		if err := x.counter.count(ctx, &x.counts[at], at, key); err != nil && time.Since(began) > slowFailureMin {
+			w.failSearch(err)
+			return
 		}
 	}
 

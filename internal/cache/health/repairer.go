@@ -52,6 +52,7 @@ type Repairer struct {
 
 	mu     sync.Mutex        // taken within Log.View, never around it
 	starts map[string]starts // by mapping
+	ready  map[string]readiness
 
 	awaitedFill uint64    // the newest fill that has waited for its changes to arrive
 	eagerUntil  time.Time // until when it is looked at more often
@@ -75,7 +76,7 @@ type starts struct {
 func (r *Repairer) Forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.starts = nil
+	r.starts, r.ready = nil, nil
 }
 
 // Look takes the next step with each cache. While one of them waits to begin, it goes on for some seconds.
@@ -97,6 +98,7 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 	r.joinCauses(ctx)
 
 	var commands []fsm.Command
+	ready := map[string]readiness{}
 	r.view(func(v view) {
 		names, freeSlots := candidates(v.State)
 		for _, name := range names {
@@ -106,6 +108,10 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 			if repair.AwaitsChanges {
 				waiting = true
 				r.hurryFor(need)
+			}
+
+			if since, isReady := r.readinessOf(v.State, name, repair.Command); isReady {
+				ready[name] = since
 			}
 
 			_, isStart := repair.Command.(fsm.StartReconciliation)
@@ -119,6 +125,10 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 			}
 		}
 	})
+
+	r.mu.Lock()
+	r.ready = ready
+	r.mu.Unlock()
 
 	// Propose outside the view, because no entry of the log is applied while the state is being read.
 	for _, command := range commands {

@@ -115,6 +115,9 @@ func New(parts Parts) *Task {
 	return t
 }
 
+// ReadyRepairs is [Repairer.ReadyRepairs].
+func (t *Task) ReadyRepairs() map[string]time.Time { return t.repairs.ReadyRepairs() }
+
 // Name is the task's name in logs.
 func (t *Task) Name() string { return "health" }
 
@@ -127,6 +130,7 @@ func (t *Task) Run(ctx context.Context) error {
 		barrierBatcher.dropCallers()
 	})
 	t.repairs.Forget()
+	defer t.repairs.Forget()
 
 	var running sync.WaitGroup
 	defer running.Wait()

@@ -11,6 +11,8 @@
 // all other readers have one that never waits, the lead. For as long as the trail keeps the pace, the lead takes over its batches, and
 // sends no command.
 //
+// Reconciliations need all their keys at once, and share passes of their own: see [Passes].
+//
 // # Invariants
 //
 //   - Any number of readers cost one pass. (TestScan_AllReadersShareOnePass)
@@ -29,5 +31,5 @@
 //
 // # Not here
 //
-// The scans that end by themselves: those of reconciliations, plans, surveys and cleanups, and the first scan of a query cache.
+// The scans of plans, surveys and cleanups, and the first scan of a query cache.
 package keyscan

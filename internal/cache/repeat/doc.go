@@ -35,9 +35,9 @@
 //
 // # Limits
 //
-// An adopted cache without prefixes that follows the binary log needs no events. The rows that wait for their repeats may
-// take 32 MB, which holds six million consecutive ids. Beyond that, 250,000 further rows are remembered, and then the cache
-// is repaired. All caches share that room, and only adopted ones get its last tenth.
+// The repeats of an adopted cache without prefixes need no events. Its rows that wait for them may take 32 MB, which holds six
+// million consecutive ids, however their changes were delivered. Beyond that, and for other caches, 250,000 rows are remembered,
+// and then the cache is repaired. All caches share that room, and only adopted ones get its last tenth.
 // While the cache gets more than 20,000 changes a second, its repeats wait for up to a minute.
 //
 // # Not here

@@ -1,0 +1,61 @@
+package health
+
+import (
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+)
+
+// readiness says since when nothing but the limit of running reconciliations has kept a repair from beginning.
+type readiness struct {
+	since time.Time
+	of    needVersion
+}
+
+// needVersion changes with each cause of a need, and with its mapping, but not when its repair begins.
+type needVersion struct {
+	revision, since, latest uint64
+	damage                  fsm.Damage
+}
+
+func needVersionOf(s *fsm.State, cache string) needVersion {
+	m, _ := s.Mapping(cache)
+	need, _ := s.NeedOf(cache)
+	return needVersion{revision: m.Revision, since: need.Since, latest: need.Latest, damage: need.Damage()}
+}
+
+// ReadyRepairs returns the caches whose repair will look for keys without a row, and has begun or only waits for others to end. A pass over
+// the keys that has begun after the given time finds all that this repair must. Do not call it within Log.View.
+func (r *Repairer) ReadyRepairs() map[string]time.Time {
+	all := map[string]time.Time{}
+	r.Log.View(func(s *fsm.State) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+
+		for name, ready := range r.ready {
+			if ready.of == needVersionOf(s, name) { // otherwise another cause has come since the last step
+				all[name] = ready.since
+			}
+		}
+	})
+	return all
+}
+
+// readinessOf returns the readiness of a cache whose next command was just decided. The bool is false if its repair is not ready.
+func (r *Repairer) readinessOf(s *fsm.State, cache string, next fsm.Command) (readiness, bool) {
+	r.mu.Lock()
+	ready := r.ready[cache]
+	r.mu.Unlock()
+
+	version := needVersionOf(s, cache)
+	wasReady := ready.of == version
+	if need, _ := s.NeedOf(cache); need.Reconciliation != 0 {
+		return ready, wasReady
+	}
+	if !wasReady {
+		ready = readiness{since: time.Now(), of: version}
+	}
+
+	start, isStart := next.(fsm.StartReconciliation)
+	return ready, isStart && start.Need && start.Orphans && !start.Early
+}

@@ -1,0 +1,162 @@
+package failover
+
+import (
+	"context"
+	"testing"
+
+	"github.com/quiescehq/quiesce/cluster_test/kit/services"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/backend/rediscache"
+	"github.com/quiescehq/quiesce/internal/cluster/leader"
+)
+
+var (
+	writtenRow = fsm.RowRef{Mapping: "orders", PK: `["1"]`}
+	laterRow   = fsm.RowRef{Mapping: "orders", PK: `["2"]`}
+)
+
+// newTerm replaces the watch by that of a new leader, which has delivered nothing yet.
+func (w *marked) newTerm() {
+	w.Must(w.t, fsm.TermStart{Node: "n2"})
+	w.writes.Store(0)
+	w.remembers(true)
+	w.watch = newTargetWatch(w.newTask(w.t, Default(), nil, w.watch.task.Targets), "cache")
+}
+
+// progress logs a position, as the reader of a binary log does.
+func (w *marked) progress() {
+	var from string
+	w.View(func(s *fsm.State) { from = s.LogPosition("main") })
+	if _, err := w.watch.task.propose(w.t.Context(), fsm.CaptureChanges{Read: fsm.LogRead{Source: "main", From: from, To: from + "x"}}); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// deliver stands for the delivery of a row without an event.
+func (w *marked) deliver(row fsm.RowRef) {
+	w.writes.Add(1)
+	w.remembers(true, row)
+	w.progress()
+}
+
+// minority is the log of a leader that has lost its quorum. It keeps the entries that the next leader will commit.
+type minority struct {
+	leader.Log
+	appended []fsm.Op
+}
+
+func (m *minority) Propose(_ context.Context, ops ...fsm.Op) ([]fsm.Result, error) {
+	m.appended = append(m.appended, ops...)
+	return nil, context.DeadlineExceeded
+}
+
+// Each reboot has a twin, in which Redis comes back with a dump from before the last marker.
+func TestReboot_NeedsARepairOnlyIfRedisHasLostWrites(t *testing.T) {
+	t.Parallel()
+	reboots := map[string]struct {
+		play    func(w *marked, stopRedis, startRedis func())
+		pending int // the rows that are delivered again
+	}{
+		"the leader stops first": {func(w *marked, stopRedis, startRedis func()) {
+			w.watch.markLast(w.t.Context())
+			stopRedis()
+			startRedis()
+			w.newTerm()
+		}, 0},
+		"the leader has lost its quorum": {func(w *marked, stopRedis, startRedis func()) {
+			log := &minority{Log: w.memory}
+			w.watch.task.Log.Log = log
+			w.writes.Add(1)
+			_, _ = w.watch.task.propose(w.t.Context(), fsm.EnqueueEvents{Events: []fsm.RowRef{laterRow}})
+			w.watch.markLast(w.t.Context())
+			stopRedis()
+			startRedis()
+			if _, err := w.Propose(w.t.Context(), log.appended...); err != nil {
+				w.t.Fatal(err)
+			}
+			w.newTerm()
+		}, 1},
+		"Redis stops first, and starts last": {func(w *marked, stopRedis, startRedis func()) {
+			stopRedis()
+			for range 3 {
+				w.watch.look(w.t.Context())
+				w.progress()
+				w.watch.markLast(w.t.Context())
+				w.newTerm()
+			}
+			startRedis()
+		}, 1},
+		"the next leader delivers before its first look": {func(w *marked, stopRedis, startRedis func()) {
+			w.watch.markLast(w.t.Context())
+			w.newTerm()
+			w.deliver(laterRow)
+			stopRedis()
+			startRedis()
+		}, 1},
+	}
+
+	for name, reboot := range reboots {
+		for want, savesAtStop := range map[string]bool{"": true, "orders pages": false} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				server := services.OwnRedis(t)
+				w := newMarked(t, rediscache.Config{Addr: server.Addr})
+				server.Do("SAVE")
+				w.deliver(writtenRow)
+				w.look()
+				w.deliver(writtenRow)
+
+				stopRedis := func() {
+					if savesAtStop {
+						server.Do("SAVE")
+					}
+					server.Kill()
+				}
+				reboot.play(w, stopRedis, server.Start)
+				w.look()
+
+				w.wantNeeds(want)
+				if got := w.pending(); savesAtStop && got != reboot.pending {
+					t.Errorf("%d rows are delivered again, want %d", got, reboot.pending)
+				}
+			})
+		}
+	}
+}
+
+func TestReboot_WriteAfterAnOutageOfRedisCountsAgain(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	w := newMarked(t, rediscache.Config{Addr: server.Addr})
+	w.deliver(writtenRow)
+	w.look()
+	w.deliver(writtenRow)
+	server.Do("SAVE")
+	server.Kill()
+	w.watch.look(t.Context())
+
+	server.Start()
+	w.deliver(laterRow)
+	server.Kill()
+	server.Start()
+	w.newTerm()
+	w.look()
+	w.wantNeeds("orders pages")
+}
+
+func TestReboot_RedisThatOnlyHangsGetsNoFurtherWork(t *testing.T) {
+	t.Parallel()
+	server := services.OwnRedis(t)
+	w := newMarked(t, rediscache.Config{Addr: server.Addr})
+	w.deliver(writtenRow)
+	w.look()
+	w.deliver(writtenRow)
+
+	server.Freeze()
+	defer server.Thaw()
+	w.watch.task.config.CallTimeout /= 10
+	w.watch.look(t.Context())
+	if got := w.pending(); got != 0 {
+		t.Errorf("%d rows are delivered again, want none", got)
+	}
+}
