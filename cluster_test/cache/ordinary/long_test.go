@@ -19,6 +19,7 @@ import (
 var (
 	seed        = flag.Uint64("seed", rand.Uint64N(1e9), "of the order of the events")
 	atLeast     = flag.Duration("for", 0, "play the events again and again for this long")
+	reboots     = flag.Int("reboots", 20, "the number of reboots in random orders")
 	nodesOf     = flag.String("nodes-of", "", "the commit whose nodes are used")
 	nodeProgram = flag.String("node", "", "the path of a node that is built already")
 )
@@ -43,13 +44,16 @@ var total struct {
 	Pairs             int `json:"pairs"`
 	PairsNeededPerson int `json:"pairs_needed_person"`
 	PairsLeftWrongKey int `json:"pairs_left_wrong_key"`
+
+	Reboots         int `json:"reboots"`
+	RebootsRepaired int `json:"reboots_repaired"`
+	costs
 }
 
 func TestMain(m *testing.M) {
 	_ = mysql.SetLogger(&mysql.NopLogger{}) // it would log each connection that a restart ends
 	os.Exit(long.Main(m, func(r long.Results) any {
 		total.Seed = *seed
-		total.Events = r.Cases() - total.Pairs
 		total.Harmful = len(r.Failed)
 		return total
 	}))
@@ -96,6 +100,10 @@ func playShortDay(t *testing.T, isChosen func(event) bool) {
 
 func TestLong_OrdinaryDayIsUneventful(t *testing.T) {
 	tier.Long(t)
+	if !slices.ContainsFunc(events, func(e event) bool { return long.Wanted(e.name) }) {
+		t.Skip("no event of the day is chosen")
+	}
+
 	fmt.Println("Creating the tables and the caches. The seed is", *seed)
 	d := newDay(newWorld(t, wholeDay))
 
@@ -110,6 +118,7 @@ func TestLong_OrdinaryDayIsUneventful(t *testing.T) {
 	for round := 0; round == 0 || time.Since(began) < *atLeast; round++ {
 		for _, e := range shuffledEvents(random) {
 			long.Case(t, e.name, func(t *testing.T) {
+				total.Events++
 				h := d.judge(e)
 				table += rowOf(h, quiet, d.leaderHeapMB())
 				requireNoHarm(t, h)

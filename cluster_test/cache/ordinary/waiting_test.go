@@ -116,7 +116,7 @@ func TestWaitingCache_ThatReadersFillKeepsOtherFieldsAlsoInItsNewFormat(t *testi
 	w.redis.Do("HSET", "goods:1", "id", "1", "price", "5", "views", "12")
 	w.redis.Do("HSET", "goods:2", "id", "2", "price", "5", "views", "12")
 	w.redis.Do("HSET", "goods:3", "id", "3", "price", "5", "sold", "1704164645", "label", "5 euros") // the harmless twin: a reader's own format
-	w.redis.Do("HSET", "goods:4", "id", "4", "price", "5 euros", "views", "12")                    // so is this, in the migrated field alone
+	w.redis.Do("HSET", "goods:4", "id", "4", "price", "5 euros", "views", "12")                      // so is this, in the migrated field alone
 	expectHash := func(key, want string) {
 		t.Helper()
 		if got := fmt.Sprint(w.redis.HGetAll(key)); got != want {
