@@ -35,7 +35,8 @@ type Backlog struct {
 	Miss *InheritedMiss `cbor:"4,keyasint,omitempty" json:",omitempty"`
 }
 
-// InheritedMiss says why the keys that a new revision inherits are wrong. With it, the revision also keeps the [Miss] of the former one.
+// InheritedMiss records that a new revision of a mapping takes over keys that are known to be wrong. If it is set, the new revision also
+// keeps the [Miss] of the former revision.
 type InheritedMiss struct {
 	Cause   Cause  `cbor:"1,keyasint"`
 	Token   uint64 `cbor:"2,keyasint"`                             // old logs have it, and nothing reads it

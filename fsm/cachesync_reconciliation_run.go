@@ -374,10 +374,12 @@ func (ApproveReconciliation) kind() Kind { return kindApproveReconciliation }
 
 func (c ApproveReconciliation) apply(s *cachesync) Result {
 	p, ok := s.reconciliations.get(c.ID)
+	isApprovedByLeader := p.Damage().IsRoutine() && (p.State == ReconciliationRunning || p.State == ReconciliationDone)
+
 	switch {
 	case !ok:
 		return refuse(CodeReconciliationNotFound, "no such reconciliation")
-	case c.MayBeLate && p.Damage().IsRoutine() && (p.State == ReconciliationRunning || p.State == ReconciliationDone):
+	case c.MayBeLate && isApprovedByLeader:
 		return Result{Reconciliation: &ReconciliationResult{ID: p.ID, State: p.State}}
 	case p.State != ReconciliationAwaitingApproval:
 		return refuse(CodeNoApprovalNeeded, "the reconciliation does not await approval")

@@ -168,6 +168,7 @@ func (s *cachesync) changeShard(m *Mapping, change ShardChange) {
 		s.shards.set(key, change.Shard)
 		m.ShardCount++
 	}
+
 	isNew := !existed && !change.Gone
 	switch {
 	case !s.JoinsCauses():

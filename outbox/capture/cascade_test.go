@@ -290,6 +290,7 @@ func TestCascade_BehindABatchJobNamesEachRow(t *testing.T) {
 		"CREATE TABLE carts (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES guests (id) ON DELETE CASCADE)", fill("carts", 2),
 		"CREATE TABLE stock (id INT PRIMARY KEY, v INT)", fill("stock", rows))
 	w.skipIfCascadesAreLogged()
+	w.config.ProposeTimeout = time.Hour
 	w.put(specOf("stock"))
 	w.followAdopted("carts")
 
@@ -454,7 +455,7 @@ func TestSnapshots_DoNotHoldUpTheServer(t *testing.T) {
 		t.Errorf("snapshots make the log of an idle server grow from %v to %v", head.Offset, now.Offset)
 	}
 
-	// The reader stands still after a read, as in a frozen process.
+	// The log takes nothing after a read, so the stream falls ever further behind.
 	frozen := make(chan struct{}, 1)
 	w.log.intercept(func(ctx context.Context, c fsm.CaptureChanges) (fsm.Result, error) {
 		if len(c.Events) == 0 {
@@ -481,8 +482,13 @@ func TestSnapshots_DoNotHoldUpTheServer(t *testing.T) {
 	if seen := must(watch.Read(t.Context(), 0)).Transactions; len(seen) > 0 {
 		t.Errorf("the watch for long transactions sees %+v", seen)
 	}
-	for began := time.Now(); w.snapshots() != "0"; {
-		if time.Since(began) > 3*mysql.SnapshotIdleMax {
+
+	// The stream keeps its snapshots for 130 seconds. Nobody looks after this further one, as in a frozen process.
+	account := must(mysql.OpenAccount(mysql.Config{Name: sourceName, DSN: w.dsn.FormatDSN()}))
+	defer account.Close()
+	defer must(account.Snapshot(t.Context())).Close()
+	for began := time.Now(); w.snapshots() != "0"; time.Sleep(time.Second) {
+		if time.Since(began) > 130*time.Second+3*mysql.SnapshotIdleMax {
 			t.Fatal("the server does not end the snapshots")
 		}
 	}

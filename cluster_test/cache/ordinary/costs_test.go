@@ -137,7 +137,7 @@ func measureCascades(t *testing.T) {
 		time.Sleep(3 * time.Second) // for a snapshot, and for the end of earlier work
 		before := pool.CPUTime(w.cluster.Leader().PID())
 		w.exec("DELETE FROM authors WHERE id = %d", author)
-		w.awaitCurrent("books")
+		w.awaitAll([]string{"books"})
 		return pool.CPUTime(w.cluster.Leader().PID()) - before
 	}
 	ofSmall, ofLarge := cpuOf(1), cpuOf(2)

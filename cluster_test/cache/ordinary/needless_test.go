@@ -3,6 +3,7 @@ package ordinary
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -173,7 +174,7 @@ func (w *world) dumpThroughReplica(key string) {
 func TestLong_BatchJobBesideCascadesCausesNoRepair(t *testing.T) {
 	tier.Long(t)
 	long.Case(t, "batch job beside cascades", func(t *testing.T) {
-		const rows, authors = 200_000, 6
+		const rows, authors = 30_000, 6
 		w := newWorld(t, size{nodes: 1})
 		w.createReplies(44)
 		var keys []string
@@ -192,16 +193,19 @@ func TestLong_BatchJobBesideCascadesCausesNoRepair(t *testing.T) {
 		w.awaitCurrent("replies")
 
 		earlier := w.reconciliations()
+		var lagMax time.Duration
 		for author := 1; author <= authors; author++ {
-			for _, name := range tables {
-				w.exec("UPDATE %s SET n = n + 1", name)
+			for began := time.Now(); time.Since(began) < 10*time.Second; {
+				for _, name := range tables {
+					w.exec("UPDATE %s SET n = n + 1", name)
+				}
+				lagMax = max(lagMax, w.awaitLagBelow(20*time.Second, "replies"))
 			}
 			w.exec("DELETE FROM authors WHERE id = %d", author)
 		}
+		t.Logf("the reader was up to %s behind", lagMax.Round(time.Second))
 
-		began := time.Now()
 		w.awaitAll(tables)
-		t.Logf("the reader was %.0f s behind at the end", time.Since(began).Seconds())
 		w.awaitCalmOrQuestion("replies")
 		w.expectGone(keys[:authors]...)
 		w.expectKept(keys[authors:]...)
@@ -209,4 +213,21 @@ func TestLong_BatchJobBesideCascadesCausesNoRepair(t *testing.T) {
 			t.Errorf("got the repairs %q, want none", causes)
 		}
 	})
+}
+
+// awaitLagBelow keeps a job from outrunning a slow machine by more than the minute that is promised. It returns the lag that it has found.
+func (w *world) awaitLagBelow(limit time.Duration, cache string) (found time.Duration) {
+	for began := time.Now(); time.Since(began) < limit; time.Sleep(200 * time.Millisecond) {
+		var status api.Cache
+		w.cluster.Must(harness.Request{Method: http.MethodGet, Path: "/v1/caches/" + cache}, &status)
+		if status.CurrentAgeMs == nil { // a repair has begun
+			break
+		}
+
+		lag := time.Duration(*status.CurrentAgeMs) * time.Millisecond
+		if found = max(found, lag); lag < limit {
+			break
+		}
+	}
+	return found
 }

@@ -60,7 +60,7 @@ type KeyReader interface {
 
 // KeyWriter writes the keys of caches, in batches.
 type KeyWriter interface {
-	// WriteAs tells the target which cluster its tokens are from. It must be called before the first write.
+	// WriteAs sets the function that returns the id of the cluster whose fencing tokens the writes carry. It must be called before the first write.
 	WriteAs(cluster func() string)
 
 	// Begin opens a connection to each server of the keys, or to all servers if there are no keys, and reads the server's

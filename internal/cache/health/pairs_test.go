@@ -18,7 +18,7 @@ import (
 
 // These tests play all sequences of up to three causes through the state machine, and judge the repair that the leader then begins.
 
-// loss says what a cause means for keys without a row. The tests judge approvals by it, and not by the product's own damage.
+// loss says whether a cause can have deleted rows, and whether the log proves that. The tests judge approvals by it, and not by the product's own damage.
 type loss int
 
 const (
@@ -151,7 +151,7 @@ func (b bench) beginRepair() fsm.Reconciliation {
 	return p
 }
 
-// repairPlan is what the repair after some causes does.
+// repairPlan lists the duties of the repair that the leader begins after some causes, and the deletions that it approves.
 type repairPlan struct {
 	duties []string
 
