@@ -12,7 +12,7 @@ ROUNDS ?= 20
 LONG = scripts/test.sh --long
 LONG_TIER = QUIESCE_TEST_TIER=long
 
-.PHONY: help check test race extras fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-documents bench-scale bench-wide release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling simulation abuse rehearsal nightly
+.PHONY: help check test race extras fuzz audit cluster demo bench-locks bench-shutdown bench-outbox bench-follow bench-cost bench-barrier bench-survey bench-typed bench-reconcile bench-repairs bench-documents bench-scale bench-wide release containers monitoring page typescript languages operators stopping platforms frameworks partitions lifecycle lifecycle-random ordinary stores chaos-locks chaos-sync failovers rolling simulation abuse rehearsal nightly
 
 ##@ Everyday
 
@@ -71,8 +71,8 @@ lifecycle: ## do to caches what happens to them in life, by triggers and by the 
 lifecycle-random: ## play 200 random events on caches of several shapes, as many of an operator, 66 on busy tables that a barrier judges, and migrations, restores and odd texts on sites that spell their own keys, in eight to thirteen minutes; LIFECYCLE='-seed 7' repeats a run, and '-only site:' plays only the sites; the last line is JSON
 	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) cache/lifecycle -random 200 $(LIFECYCLE)
 
-ordinary: ## play everyday events on the caches of two teams, and pairs of them, and count their harm, in about twenty-five minutes; ORDINARY='-only pair:' for the pairs; ORDINARY='-seed 7' repeats a run; the last line is JSON
-	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) cache/ordinary $(ORDINARY)
+ordinary: ## play everyday events on the caches of two teams, pairs of them, reboots and a batch job, and count their harm, in about forty minutes; ORDINARY='-only pair:' for the pairs; ORDINARY='-seed 7' repeats a run; the last line is JSON
+	@QUIESCE_DATABASE=$${QUIESCE_DATABASE:-mysql} exec $(LONG) cache/ordinary -test.skip=Costs $(ORDINARY)
 
 chaos-sync: ## check the cache while nodes, applications, MySQL and Redis are killed and paused, for DURATION (default 10m); SEED repeats a run
 	@$(GO) test -c -o bin/syncchaos ./cluster_test/cache/syncchaos && $(LONG_TIER) QUIESCE_SYNCCHAOS_DURATION=$(or $(DURATION),10m) \
@@ -159,6 +159,9 @@ bench-typed: ## measure the typed cache in a fleet beside no cache and rueidisas
 
 bench-reconcile: ## measure reconciliations against a loop that only reads, and their memory for up to ten million rows, and spot checks, in about 35 minutes; BENCH=-short for a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-reconcile ./reconcile && exec ../bin/bench-reconcile $(BENCH)
+
+bench-repairs: ## count the passes over two million keys for 100 repairs and for new caches, and measure a large cascade, in about six minutes; BENCH='-nodes-of COMMIT' for an earlier build; the last line is JSON
+	@exec $(LONG) cache/ordinary -test.run=Costs $(BENCH)
 
 bench-documents: ## check that no cached document is torn while leaders are killed, and measure their delivery and that of a parent's children, in about four minutes; BENCH='-only parents' for a part; the last line is JSON
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-documents ./documents && exec ../bin/bench-documents $(BENCH)

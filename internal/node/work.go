@@ -94,7 +94,7 @@ func (w *work) openTasks(log *replica.Replica, prober *reach.Prober, errorRates 
 	w.prober = prober
 	wire.incidents = &incident.Board{Address: w.servers.address}
 	wire.unkeyed = &observe.UnkeyedChanges{Log: log}
-	wire.journal = &failover.Journal{Log: log, Targets: slices.Collect(maps.Keys(w.servers.targets)),
+	wire.journal = &failover.Journal{Log: log, Targets: slices.Collect(maps.Keys(w.servers.targets)), Leads: log.Read,
 		Writes: func(target string) uint64 { return wire.delivery.Writes(target) }}
 
 	// Write changed rows to Redis, unless another cache has claimed the keys.

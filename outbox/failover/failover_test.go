@@ -54,15 +54,16 @@ func newMemory(t *testing.T) *memory {
 // newTask returns the task of a node that leads, and reads no binary log.
 func (m *memory) newTask(t *testing.T, config Config, sources map[string]Source, targets map[string]Target) *Task {
 	t.Helper()
+	leads := func(context.Context) error { return nil }
 	task, err := New(config, Parts{
-		Log:           &Journal{Log: m, Targets: []string{"cache"}, Writes: func(string) uint64 { return m.writes.Load() }},
+		Log:           &Journal{Log: m, Targets: []string{"cache"}, Leads: leads, Writes: func(string) uint64 { return m.writes.Load() }},
 		Logger:        slog.New(slog.DiscardHandler),
 		Targets:       targets,
 		Sources:       sources,
 		Memory:        m,
 		Incidents:     &incident.Board{},
 		Offers:        watermark.NewOffers(maps.Keys(targets)),
-		Leads:         func(context.Context) error { return nil },
+		Leads:         leads,
 		SourceMoved:   func(string) {},
 		CapturedSince: func(string, time.Time) bool { return false },
 	})

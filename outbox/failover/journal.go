@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -17,7 +18,8 @@ import (
 type Journal struct {
 	leader.Log
 	Targets []string
-	Writes  func(target string) uint64 // see outbox.Task.Writes
+	Writes  func(target string) uint64  // see outbox.Task.Writes
+	Leads   func(context.Context) error // see Parts
 
 	mu      sync.Mutex
 	entries map[string]*journaled // by target
@@ -35,6 +37,13 @@ func (j *Journal) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, err
 	notes, counts := j.notes()
 	if len(notes) == 0 {
 		return j.Log.Propose(ctx, ops...)
+	}
+
+	// An entry that is appended after the quorum has gone commits after the reboot. If the target stops first, no marker can cover it.
+	if j.isNodeStopping() {
+		if err := j.Leads(ctx); err != nil {
+			return nil, fmt.Errorf("%w: %w", leader.ErrNotApplied, err)
+		}
 	}
 
 	results, err := j.Log.Propose(ctx, slices.Concat(ops, notes)...)
@@ -70,6 +79,18 @@ func (j *Journal) notes() (notes []fsm.Op, counts map[string]uint64) {
 		notes = append(notes, fsm.Op{Command: note})
 	}
 	return notes, counts
+}
+
+// isNodeStopping reports whether a node has announced that it stops.
+func (j *Journal) isNodeStopping() (isStopping bool) {
+	now := j.Now()
+	j.View(func(s *fsm.State) {
+		s.Nodes(func(n fsm.Node) bool {
+			isStopping = n.LeavingUntil > now
+			return !isStopping
+		})
+	})
+	return isStopping
 }
 
 // covers reports whether committed entries cover the writes of a target up to a count.

@@ -21,10 +21,21 @@ const (
 	// lastMarkersWithin is how long a Redis that hangs can delay the end of a term.
 	lastMarkersWithin = 300 * time.Millisecond
 
+	// lookEveryBeforeStop is the interval of the looks while a node is stopping. Nothing can be logged once the quorum has gone.
+	lookEveryBeforeStop = 25 * time.Millisecond
+
 	// requeueWithin is how long after the last good look rows are enqueued again. The other primaries of a Redis Cluster go on
 	// taking writes, which must not be repeated for as long as one of them is down.
 	requeueWithin = 5 * time.Second
 )
+
+// lookEvery returns the time until the next look.
+func (w *targetWatch) lookEvery() time.Duration {
+	if w.task.Log.isNodeStopping() {
+		return min(w.task.config.Every, lookEveryBeforeStop)
+	}
+	return w.task.config.Every
+}
 
 // markLast brings the markers up to date when the term has ended. It logs nothing, and a failure only costs a repair after the next
 // restart of the target.

@@ -43,11 +43,17 @@ func newTargetWatch(t *Task, name string) *targetWatch {
 func (w *targetWatch) serve(ctx context.Context) {
 	ticker := time.NewTicker(w.task.config.Every)
 	defer ticker.Stop()
+	nodes, stop := w.task.Log.Watch("nodes", "")
+	defer stop()
 
 	w.look(ctx)
 	for ctx.Err() == nil {
 		select {
 		case <-ticker.C:
+			ticker.Reset(w.lookEvery())
+			w.look(ctx)
+		case <-nodes:
+			ticker.Reset(w.lookEvery())
 			w.look(ctx)
 		case <-w.task.nudges[serverName{fsm.ServerTarget, w.name}]:
 			w.look(ctx)

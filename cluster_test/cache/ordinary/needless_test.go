@@ -119,6 +119,37 @@ func TestLong_RebootsCauseNoRepair(t *testing.T) {
 	})
 }
 
+func TestReboot_OfEverythingAtOnceCausesNoRepair(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w, stop := newBusyWorld(t)
+	earlier := w.reconciliations()
+
+	w.redis.Do("CONFIG", "SET", "save", "3600 1")
+	for _, n := range w.cluster.Nodes {
+		n.Term()
+	}
+	w.redis.Stop()
+	w.pair.StopMySQL()
+	for _, n := range w.cluster.Nodes {
+		n.Wait()
+	}
+
+	for _, n := range w.cluster.Nodes {
+		n.Start()
+	}
+	w.cluster.AwaitWhole()
+	w.pair.StartMySQL()
+	w.redis.Start()
+
+	stop()
+	w.awaitCurrent("items")
+	w.expectCurrentCopies()
+	if causes := w.causesSince(earlier); len(causes) > 0 {
+		t.Errorf("got the repairs %q, want none", causes)
+	}
+}
+
 // In the twins, Redis comes back with older data, which has a stale key.
 func TestReboot_WithRedisFirstDownAndLastUpIsRepairedOnlyAfterALoss(t *testing.T) {
 	t.Parallel()
