@@ -26,6 +26,7 @@ func WithoutCluster(log leader.Log, sources map[string]Source, targets map[strin
 		AdoptedByOthers: func(context.Context, string, []string) ([]string, error) { return nil, nil },
 		Holds:           func(fsm.Mapping) bool { return false },
 		Deleted:         func(string) {},
+		Compared:        func(string) {},
 		Found:           func(context.Context, string, spot.Found) (spot.Remedy, error) { return spot.Reported, nil },
 		ReadyRepairs:    func() map[string]time.Time { return nil },
 		DeliverRead:     func(_ context.Context, _ mapping.Read, rows []fsm.RowRef, _ uint64) []fsm.RowRef { return rows },

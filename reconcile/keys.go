@@ -50,6 +50,7 @@ func (p *reconciliation) compareKeys(ctx context.Context, parts Parts) error {
 	if err != nil {
 		return err
 	}
+	p.joinPass()
 	if err := k.seekOrphans(ctx); err != nil {
 		return err
 	}

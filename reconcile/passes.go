@@ -39,17 +39,31 @@ func (p Parts) expectedScans(target string) (requests []keyscan.Request) {
 	return requests
 }
 
-// joinPass asks for the keys after the last checkpoint. Only a repair that was ready earlier takes a pass from before this call.
-func (p *reconciliation) joinPass(parts Parts) *keyscan.Member {
-	request := keyscan.Request{Cache: p.name, Prefixes: p.mapping.Prefixes(), After: time.Now()}
-
+// joinPass asks for the keys after the last checkpoint. A ready repair takes any pass that has begun since it became ready, and keeps the
+// one that it has. Any other reconciliation gets a new pass, which also has the keys that have appeared while it read its rows.
+func (p *reconciliation) joinPass() {
 	var need fsm.Need
 	p.log.View(func(s *fsm.State) { need, _ = s.NeedOf(p.name) })
-	since, isReady := parts.ReadyRepairs()[p.name]
-	if isReady && need.Reconciliation == p.logged.ID && p.logged.Phase == fsm.ReconciliationRows {
-		request.After = since
+	since, isReady := p.readyRepairs()[p.name]
+
+	takesEarlierPass := isReady && need.Reconciliation == p.logged.ID && p.logged.Phase == fsm.ReconciliationRows
+	if takesEarlierPass && p.keys != nil {
+		return
 	}
-	return p.passes[p.declared.Target].Join(request, p.logged.Scan.Cursor, p.logged.Scan.Life)
+	if !takesEarlierPass {
+		since = time.Now()
+	}
+
+	p.leavePass()
+	request := keyscan.Request{Cache: p.name, Prefixes: p.mapping.Prefixes(), After: since}
+	p.keys = p.passes[p.declared.Target].Join(request, p.logged.Scan.Cursor, p.logged.Scan.Life)
+}
+
+func (p *reconciliation) leavePass() {
+	if p.keys != nil {
+		p.keys.Leave()
+		p.keys = nil
+	}
 }
 
 func (t *Task) forgetUnexpectedKeys() {

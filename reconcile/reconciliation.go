@@ -47,16 +47,18 @@ type reconciliation struct {
 	comparer     *compare.Comparer // used only by judge
 	source       Source
 	target       Target
-	keys         *keyscan.Member // nil unless it looks for keys without a row
+	keys         *keyscan.Member // see joinPass
 
-	hasTurn func() bool
-	passes  map[string]*keyscan.Passes // by target
-	limits  *serverLimits
-	gauge   *gauge
-	brake   brake
-	pace    *rate.Limiter // of this reconciliation
-	adding  *rate.Limiter // for the keys that it adds: see setPace
-	shared  *rate.Limiter // of all reconciliations of the leader
+	hasTurn      func() bool
+	passes       map[string]*keyscan.Passes // by target
+	readyRepairs func() map[string]time.Time
+	compared     func(target string)
+	limits       *serverLimits
+	gauge        *gauge
+	brake        brake
+	pace         *rate.Limiter // of this reconciliation
+	adding       *rate.Limiter // for the keys that it adds: see setPace
+	shared       *rate.Limiter // of all reconciliations of the leader
 
 	removals  *rate.Limiter // likewise: see paceRemovals
 	removedAt time.Time     // used only by judge
@@ -119,10 +121,7 @@ func (t *Task) record(id uint64) (p fsm.Reconciliation) {
 // work runs the reconciliation from its cursor to the end, and logs the end.
 func (p *reconciliation) work(ctx context.Context, parts Parts) error {
 	err := p.prepare(ctx, parts)
-	if err == nil && p.logged.Orphans {
-		p.keys = p.joinPass(parts)
-		defer p.keys.Leave()
-	}
+	defer p.leavePass()
 	if err == nil && p.logged.Phase == fsm.ReconciliationRows && p.comparesRows() {
 		if err = p.compareTable(ctx); err == nil {
 			err = p.removeTableKeys(ctx)
@@ -189,6 +188,7 @@ func startAfter(cursor string) ([]string, error) {
 func (p *reconciliation) prepare(ctx context.Context, parts Parts) error {
 	p.name = p.logged.Mapping
 	p.revision = p.logged.Revision
+	p.readyRepairs, p.compared = parts.ReadyRepairs, parts.Compared
 	parts.Tables(ctx, p.logged.Mapping)
 	record, err := p.mappingRecord()
 	if err != nil {
@@ -367,6 +367,10 @@ func (p *reconciliation) isEvidence() (covers bool) {
 // propose repeats a command until its outcome is known. That is safe for all commands of this package: a checkpoint
 // names the cursor that it continues, and a reconciliation that has ended refuses everything.
 func (p *reconciliation) propose(ctx context.Context, command fsm.Command) (fsm.Result, error) {
+	if p.endsDoubt {
+		p.compared(p.declared.Target)
+	}
+
 	var answer fsm.Result
 	err := p.retry(ctx, laneJudge, func() (err error) {
 		answer, err = proposeOnce(ctx, p.log, command)

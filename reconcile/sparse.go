@@ -55,11 +55,12 @@ type cachedKey struct {
 	tuple []string
 }
 
-// listKeys returns the keys that fit a template. It gives up if they are many, or Redis does not list them. The second phase gets the
-// same keys, and so needs no further pass.
+// listKeys returns the keys that fit a template. It gives up if they are many, or Redis does not list them. The second phase of a ready repair
+// gets the same keys, and so needs no further pass.
 func (p *reconciliation) listKeys(ctx context.Context) (keys []cachedKey, complete bool) {
 	limit := int(min(p.estimate/sparseRowsPerKeyMin, sparseKeysMax))
 
+	p.joinPass()
 	complete = true
 	err := p.keys.Peek(ctx, func(batch rediscache.Scanned) bool {
 		for _, name := range batch.Keys {

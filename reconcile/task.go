@@ -49,6 +49,8 @@ type Parts struct {
 	Holds func(fsm.Mapping) bool
 	// Deleted is called after keys of a target were deleted without an event.
 	Deleted func(target string)
+	// Compared is called before an entry that helps to end a doubt, and so relies on the keys that a target has held.
+	Compared func(target string)
 	// Found is told of the differences that spot checks have confirmed, and decides on their repair.
 	Found func(ctx context.Context, mapping string, found spot.Found) (spot.Remedy, error)
 	// ReadyRepairs returns the caches whose repair will look for keys without a row, and has begun or only waits for others to end.

@@ -216,6 +216,7 @@ func (w *wiring) openReconciler() (err error) {
 		AdoptedByOthers: w.claims.AdoptedByOthers,
 		Holds:           w.claims.Holds,
 		Deleted:         w.delivery.NoteUnlistedWrite,
+		Compared:        w.journal.NoteComparison,
 		Found:           spotRepairs.RepairSpotted,
 		ReadyRepairs:    func() map[string]time.Time { return w.caches.ReadyRepairs() },
 	})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
@@ -27,6 +28,9 @@ type Journal struct {
 
 // journaled is what a Journal knows of one target.
 type journaled struct {
+	comparisons uint64 // see NoteComparison; they count as writes
+	comparedAt  time.Time
+
 	writes   uint64 // the count that a committed entry covers
 	proposed uint64 // the highest revision that an entry requires, which may not be committed yet
 	promised uint64 // the revision of the last marker of a term, which later writes must exceed
@@ -59,7 +63,7 @@ func (j *Journal) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, err
 // notes returns a command for each target with writes that no committed entry covers, and the counts of these writes.
 func (j *Journal) notes() (notes []fsm.Op, counts map[string]uint64) {
 	for _, target := range j.Targets {
-		count := j.Writes(target)
+		count, _ := j.count(target)
 		note := fsm.NoteWrites{Target: target}
 		if j.covers(target, count) || j.Level() < (fsm.Op{Command: note}).Level() { // the command would finish an upgrade
 			continue
@@ -79,6 +83,25 @@ func (j *Journal) notes() (notes []fsm.Op, counts map[string]uint64) {
 		notes = append(notes, fsm.Op{Command: note})
 	}
 	return notes, counts
+}
+
+// NoteComparison records that the next entry relies on what a target has just held, although nothing was written. An older dump may
+// bring back keys that the application has deleted.
+func (j *Journal) NoteComparison(target string) {
+	j.update(target, func(x *journaled) {
+		x.comparisons++
+		x.comparedAt = time.Now()
+	})
+}
+
+// count returns the number of a target's writes and comparisons, and the time of the last comparison.
+func (j *Journal) count(target string) (count uint64, comparedAt time.Time) {
+	count = j.Writes(target)
+	j.update(target, func(x *journaled) {
+		count += x.comparisons
+		comparedAt = x.comparedAt
+	})
+	return count, comparedAt
 }
 
 // isNodeStopping reports whether a node has announced that it stops.

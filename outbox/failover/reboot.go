@@ -81,12 +81,14 @@ func hasStopped(err error) bool {
 func (w *targetWatch) requeueUnmarked(ctx context.Context) {
 	journal := w.task.Log
 	marked, since := w.oldestMarker()
-	writes := journal.Writes(w.name)
+	writes, comparedAt := journal.count(w.name)
 	known, _ := w.task.named(fsm.ServerTarget, w.name)
 
-	// Without a revision in the state, the next leader judges by lastWritten, which no event can lower.
+	// No event makes up for an earlier leader's write or for a comparison. Nor can any lower lastWritten, by which the next leader
+	// judges while the state has no revision.
+	canRequeue := marked != 0 && marked >= w.inherited && comparedAt.Before(since) && known.Written != 0
 	isEnough := known.Written <= marked && journal.covers(w.name, writes)
-	if marked == 0 || known.Written == 0 || isEnough || time.Since(w.lookedAt) > requeueWithin {
+	if !canRequeue || isEnough || time.Since(w.lookedAt) > requeueWithin {
 		return
 	}
 	if !w.task.repeat(ctx, since, func(m fsm.Mapping) bool { return m.Target == w.name }) {
@@ -95,7 +97,7 @@ func (w *targetWatch) requeueUnmarked(ctx context.Context) {
 
 	// A write that ends after this check requires a higher revision, so its entry either undoes this command or makes it fail.
 	known, _ = w.task.named(fsm.ServerTarget, w.name)
-	if journal.Writes(w.name) == writes {
+	if now, _ := journal.count(w.name); now == writes {
 		_, _ = w.task.propose(ctx, fsm.NoteWrites{Target: w.name, Revision: marked, Replaces: known.Written}) // the next look tries again
 	}
 }

@@ -160,3 +160,36 @@ func TestReboot_RedisThatOnlyHangsGetsNoFurtherWork(t *testing.T) {
 		t.Errorf("%d rows are delivered again, want none", got)
 	}
 }
+
+func TestReboot_EventsMakeUpOnlyForThisLeadersWrites(t *testing.T) {
+	t.Parallel()
+	for name, play := range map[string]func(w *marked, server *services.RedisServer){
+		"an earlier leader's write has no marker": func(w *marked, server *services.RedisServer) {
+			w.deliver(laterRow)
+			server.Do("CONFIG", "SET", "min-replicas-to-write", 1)
+			w.newTerm()
+			w.look()
+		},
+		"a repair has found no key to delete": func(w *marked, _ *services.RedisServer) {
+			w.watch.task.Log.NoteComparison("cache")
+			w.progress()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := services.OwnRedis(t)
+			w := newMarked(t, rediscache.Config{Addr: server.Addr})
+			w.deliver(writtenRow)
+			w.look()
+			server.Do("SAVE")
+
+			play(w, server)
+			server.Kill()
+			w.watch.look(t.Context())
+			server.Start()
+			w.newTerm()
+			w.look()
+			w.wantNeeds("orders pages")
+		})
+	}
+}

@@ -56,6 +56,9 @@ func (r *Repairer) readinessOf(s *fsm.State, cache string, next fsm.Command) (re
 		ready = readiness{since: time.Now(), of: version}
 	}
 
+	// After a flush, somebody may load older data while the keys are filled, which only a later pass finds. By the former rules of
+	// the state, a further cause may leave a need unchanged.
 	start, isStart := next.(fsm.StartReconciliation)
-	return ready, isStart && start.Need && start.Orphans && !start.Early
+	suitsEarlierPass := start.Orphans && !start.Early && !start.Fill && s.JoinsCauses()
+	return ready, isStart && start.Need && suitsEarlierPass
 }
