@@ -8,7 +8,8 @@
 // online schema change or a manual repair, a cache asks about them. The operator then declares keep, and the last line counts that. It also
 // counts the migrations that change the format of cached values, on which a person has to decide (migrations_test.go).
 //
-// Pairs of events get a small world each, in which the second event comes during the repair for the first (pairs_test.go).
+// Pairs of events get a small world each, in which the second event comes during the repair for the first (pairs_test.go). So do
+// reboots in random orders and a batch job, which must cause no repair (needless_test.go). `make bench-repairs` runs costs_test.go.
 //
 // Each event that needs no repair has a dangerous twin that looks alike and does need one (twins_test.go).
 package ordinary

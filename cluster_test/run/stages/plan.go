@@ -71,7 +71,7 @@ var rules = []rule{
 }
 
 // quickRule is for all tests of the quick tier. They are few and have no race detector, so they share one stage.
-var quickRule = rule{stage: stageQuick, load: 0.25}
+var quickRule = rule{stage: stageQuick, load: 0.4}
 
 // job is one run of a test binary.
 type job struct {
