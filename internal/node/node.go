@@ -180,6 +180,8 @@ func (n *Node) Run(ctx context.Context) error {
 		return nil
 	})
 	err := group.Wait()
+
+	n.present.Load().failovers.AdvanceMarkers(ctx)
 	return errors.Join(err, n.close())
 }
 

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -35,6 +36,16 @@ func (w *targetWatch) lookEvery() time.Duration {
 		return min(w.task.config.Every, lookEveryBeforeStop)
 	}
 	return w.task.config.Every
+}
+
+// AdvanceMarkers covers the entries that were still on their way when the last term ended, as lastWritten counts them. Call it
+// when the node has stopped for good, and Run has returned.
+func (t *Task) AdvanceMarkers(ctx context.Context) {
+	var targets sync.WaitGroup
+	for _, w := range t.lastWatches {
+		targets.Go(func() { w.markLast(ctx) })
+	}
+	targets.Wait()
 }
 
 // markLast brings the markers up to date when the term has ended. It logs nothing, and a failure only costs a repair after the next

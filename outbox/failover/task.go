@@ -83,6 +83,8 @@ type Task struct {
 	config    Config
 	addresses map[serverName]*address // does not change after New
 	sightings
+
+	lastWatches []*targetWatch // of the last run
 }
 
 // New checks the configuration; the error wraps [ErrConfig].
@@ -111,8 +113,10 @@ func (t *Task) Run(ctx context.Context) error {
 	watch := func(look func(context.Context), nudged <-chan struct{}) {
 		watches.Go(func() { leader.Every(ctx, t.config.Every, nudged, look) })
 	}
+	t.lastWatches = nil
 	for name := range t.Targets {
 		w := newTargetWatch(t, name)
+		t.lastWatches = append(t.lastWatches, w)
 		watches.Go(func() { w.serve(ctx) })
 	}
 	for name, source := range t.Sources {

@@ -135,6 +135,12 @@ func TestWaitingCache_ThatReadersFillKeepsOtherFieldsAlsoInItsNewFormat(t *testi
 	expectHash("goods:1", "map[id:1 price:6.00 views:12]")
 	expectHash("goods:2", "map[id:2 price:5.00 views:12]")
 	w.expectGone("goods:3", "goods:4")
+
+	w.exec("ALTER TABLE goods DROP price")
+	w.awaitReason("goods", api.CacheTableChanged)
+	w.quiesce("cache add goods --yes --exclude price")
+	w.awaitCurrent("goods")
+	expectHash("goods:1", "map[id:1 views:12]")
 }
 
 func TestWaitingShard_InvalidatesChangedRowsAndSparesOtherFields(t *testing.T) {
@@ -231,11 +237,15 @@ func TestWaitingCache_KeepsItsKeysThroughADataMigration(t *testing.T) {
 		"changed type":   "MODIFY price DECIMAL(12,2)",
 		"dropped column": "DROP price",
 		"renamed column": "CHANGE price cost INT",
+		"reused name":    "DROP cost; ALTER TABLE goods CHANGE price cost INT",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, size{nodes: 1, withoutSpotChecks: true})
 			w.exec("CREATE TABLE goods (id INT PRIMARY KEY, price INT, title VARCHAR(9), views INT)")
+			if name == "reused name" {
+				w.exec("ALTER TABLE goods ADD cost INT")
+			}
 			w.exec("INSERT INTO goods (id, price) VALUES (1, 5), (2, 5), (3, 5)")
 			w.declare("goods: {key: 'goods:{id}', columns: [id, price, title]}")
 
@@ -244,12 +254,12 @@ func TestWaitingCache_KeepsItsKeysThroughADataMigration(t *testing.T) {
 			w.exec("UPDATE goods SET views = 1 WHERE id = 3")
 			harness.Until(t, "the key is written again", func() bool { return w.redis.Get("goods:3") != "garbage" })
 
-			w.exec("ALTER TABLE goods %s, ADD slug VARCHAR(20)", migration)
+			services.ExecAll(t, w.db, strings.Split("ALTER TABLE goods "+migration+", ADD slug VARCHAR(20)", "; ")...)
 			w.exec("UPDATE goods SET slug = id")
 			w.awaitReason("goods", api.CacheTableChanged)
 			w.exec("UPDATE goods SET views = 2")
 
-			if name == "renamed column" {
+			if strings.Contains(migration, "cost") {
 				w.exec("UPDATE goods SET cost = 6 WHERE id = 1")
 			} else {
 				w.exec("UPDATE goods SET title = 'lamp' WHERE id = 1")

@@ -54,7 +54,8 @@ func (t *watched) unusedBy(m followed) []string {
 	// If a used column is gone, any column that the mapping has never seen may be its new name or its copy. The exception is a column
 	// that was created with or after the loss.
 	hasLostColumn := slices.ContainsFunc(m.uses, func(name string) bool { return t.columns[name].Name == "" })
-	known := slices.Concat(recall(m.rule).columns, t.created)
+	isDropped := func(name string) bool { return slices.Contains(t.dropped, name) } // another column may have taken its name
+	known := slices.Concat(slices.DeleteFunc(slices.Clone(recall(m.rule).columns), isDropped), t.created)
 
 	var unused []string
 	for name := range t.columns {

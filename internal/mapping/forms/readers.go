@@ -36,8 +36,8 @@ func (x *Examiner) OfReaders(tuple []string, row *mapping.Row, actual mapping.Ac
 	return x.readable(row, actual) && x.judge(row, actual).equal // other bytes with the same meaning
 }
 
-// IsSharedAndOutdated reports whether a hash has fields of other programs, and the form that the mapping wrote before a migration changed
-// the type of a column. It looks like a value in a reader's own form, but deleting it would lose those other fields.
+// IsSharedAndOutdated reports whether a hash has fields of other programs, and the form that the mapping wrote before a migration dropped
+// a column or changed its type. It looks like a value in a reader's own form, but deleting it would lose those other fields.
 func (x *Examiner) IsSharedAndOutdated(actual mapping.Actual) bool {
 	isOutdated, isShared := false, false
 	for _, f := range actual.Fields {
@@ -47,6 +47,8 @@ func (x *Examiner) IsSharedAndOutdated(actual mapping.Actual) bool {
 		}
 
 		switch {
+		case at < 0 && slices.Contains(x.m.Fields(), f.Name): // its column has left the mapping
+			isOutdated = true
 		case at < 0:
 			isShared = true
 		case slices.ContainsFunc(x.m.WithFormerTypes(at), couldWrite):
