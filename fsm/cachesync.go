@@ -326,6 +326,9 @@ func (c ObserveTable) apply(s *cachesync) Result {
 		} else if !bytes.Equal(columns, m.Columns) {
 			m.Inactive = c.Inactive
 		}
+		if c.Changed == "" && s.JoinsCauses() {
+			s.withdrawAdvice(m)
+		}
 		if !bytes.Equal(columns, m.Columns) || c.Changed != m.Changed {
 			m.Columns, m.Changed, m.Index = columns, c.Changed, s.nextRevision()
 			s.mappings.set(c.Mapping, m)

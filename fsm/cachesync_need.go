@@ -208,6 +208,14 @@ func withShard(shards, id string) string {
 	return strings.Join(ids, shardSeparator)
 }
 
+// withdrawAdvice rewords the need of a mapping whose table fits again, because its cause still advises changing the table back.
+func (s *cachesync) withdrawAdvice(m Mapping) {
+	if need, needed := s.needs.get(m.Name); needed && need.Cause == m.Changed {
+		need.Cause = CauseTableChanged.With("it did not fit the cache for a time")
+		s.needs.set(m.Name, need)
+	}
+}
+
 // noteFill makes the needed reconciliation of a mapping a fill.
 func (s *cachesync) noteFill(mapping string) {
 	if need, needed := s.needs.get(mapping); needed && need.Fill == 0 {

@@ -26,7 +26,7 @@ type Journal struct {
 	entries map[string]*journaled // by target
 }
 
-// journaled is what a Journal knows of one target.
+// journaled holds a Journal's counters and revisions for one target.
 type journaled struct {
 	comparisons uint64 // see NoteComparison; they count as writes
 	comparedAt  time.Time

@@ -39,7 +39,7 @@ var events = []event{
 	{name: "pt-online-schema-change", play: (*day).changeSchemaOnline, repairs: []string{"members", "comments"}, asks: "members", once: true, slow: true},
 	{name: "changed type", play: (*day).changeType, repairs: []string{"prices"}, slow: true},
 	{name: "dropped column", play: (*day).dropColumn, repairs: []string{"prices"}, slow: true},
-	{name: "large cascade into sets", play: (*day).cascadeIntoSets, repairs: []string{"shelves"}, once: true, outage: true, slow: true},
+	{name: "large cascade into sets", play: (*day).cascadeIntoSets, repairs: []string{"shelves"}, outage: true, slow: true},
 	{name: "cascade in a rolling restart", play: (*day).cascadeDuringRestart, repairs: []string{"replies"}, outage: true, slow: true},
 	{name: "table swap beside absences", play: (*day).swapBesideAbsences, repairs: []string{"baskets"}, slow: true},
 	{name: "retention job", play: (*day).dropOldPartition, repairs: []string{"notices"}, once: true, slow: true},

@@ -290,6 +290,20 @@ func TestWaitingCache_FollowsTheCopyOfADroppedColumn(t *testing.T) {
 	w.expectKept("goods:2")
 }
 
+func TestWaitingCache_AdvisesNoRollbackAfterTheRollback(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	w := cacheItems(t)
+	w.exec("ALTER TABLE items MODIFY n DECIMAL(12,2) NOT NULL DEFAULT 0")
+	w.awaitReason("items", api.CacheTableChanged)
+	w.exec("TRUNCATE items")
+	w.exec("ALTER TABLE items MODIFY n BIGINT NOT NULL DEFAULT 0")
+
+	if status := w.awaitReason("items", api.CacheAwaitsApproval); strings.Contains(status.Why, "change the table back") {
+		t.Errorf("got the status %q, want none that advises a rollback", status.Why)
+	}
+}
+
 func TestWaitingCache_WithAnExpiryIsNotFilledByARollback(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)

@@ -258,7 +258,7 @@ func (s *snapshot) lifetime() time.Duration {
 	return snapshotAgeMax
 }
 
-// extend gives the snapshot another lifetime, unless a statement waits for its locks. All statements on a table queue up behind a
+// extend postpones the snapshot's expiry, or returns an error if a statement waits for its locks. All statements on a table queue up behind a
 // waiting ALTER TABLE, which is worse than a reconciliation.
 func (s *snapshot) extend(ctx context.Context) error {
 	if s.unlock != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 )
 
-// readiness says since when nothing but the limit of running reconciliations has kept a repair from beginning.
+// readiness records the time from which a repair has waited only for a free place among the running reconciliations.
 type readiness struct {
 	since time.Time
 	of    needVersion

@@ -330,7 +330,7 @@ func (m *Member) step(ctx context.Context, s *pass) error {
 	return err
 }
 
-// distribute gives each member its keys of a step, and takes those off the pass that have all keys or too many.
+// distribute queues the keys of a step for each member. A member leaves the pass after the last key, or if its queue is full.
 func (p *Passes) distribute(s *pass, members []*Member, batch rediscache.Scanned) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -342,7 +342,8 @@ func (p *Passes) distribute(s *pass, members []*Member, batch rediscache.Scanned
 
 	s.size = s.scanner.Size
 	for _, m := range members {
-		batch.Keys, m.found = m.found, nil
+		batch.Keys = m.found
+		m.found = nil
 		m.at = place{batch.Cursor, batch.Life}
 		m.keep(batch)
 
@@ -354,7 +355,7 @@ func (p *Passes) distribute(s *pass, members []*Member, batch rediscache.Scanned
 	}
 }
 
-// release gives the connections of a pass back to the deliveries, unless a member is using them. The pass may be nil.
+// release closes the scanner of a pass, unless a member is using it, so that deliveries can use its connections. The pass may be nil.
 func (s *pass) release() {
 	if s == nil {
 		return
