@@ -10,8 +10,8 @@ import (
 var ErrReadOnly = errors.New("client: the service is read-only")
 
 // AdmitCall admits a call that does not come through net/http, such as a gRPC call. Adapters for RPC servers and queues
-// use it. It does for their calls what [App.Admit] does for HTTP requests. The name is used in logs when the drain
-// waits for the call. Calls that only read are also served while the service is read-only.
+// use it. It does for their calls what [App.Admit] does for HTTP requests. The name is its route, so it must not contain
+// an id. Calls that only read are also served while the service is read-only.
 //
 // Serve the call with the returned context, which ends when a drain cannot wait any longer, and call the function
 // afterwards, in a defer. The error is ErrStopping or ErrReadOnly; then nothing is counted.
@@ -42,6 +42,7 @@ func (a *App) letIn(writes bool) (gateMode, error) {
 func (a *App) host(ctx context.Context, v *visit) (context.Context, func()) {
 	g := a.gate
 	v.since = time.Now()
+	v.caller = ctx
 	hard := g.hard.Load().ctx
 	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, visitKey{}, v))
 	v.cancel = cancel

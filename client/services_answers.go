@@ -2,24 +2,62 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net/http"
-	"slices"
-	"sync"
 	"time"
-
-	"github.com/quiescehq/quiesce/client/api"
 )
 
-// CountAnswer counts the answer to a request that [App.Admit] or [App.AdmitCall] has admitted, so that a rollout can tell a release that
-// answers with errors. It is for adapters of frameworks. Call it with the admitted context, before the function that ends the request.
-// connection identifies the caller, as its remote address does. failed reports a server error, such as a status from 500 up or a panic.
+// This file decides how a request counts. services_counts.go stores and reports the result.
+
+// abandonedAfter is how long a request must have run for the departure of its caller to be the release's fault.
+const abandonedAfter = time.Second
+
+// answerKind is the class of a status.
+type answerKind int
+
+const (
+	answerGood        answerKind = iota
+	answerClientError            // a status from 400 to 499, which says nothing about the route
+	answerServerError
+)
+
+// CountStatus counts the answer to a request that [App.Admit] or [App.AdmitCall] has admitted, so that a rollout can tell a bad release.
+// It is for adapters of frameworks. Call it in a defer with the admitted context, before the function that ends the request.
+// connection identifies the caller, as its remote address does. status is that of HTTP or the nearest one, and 500 after a panic.
 //
-// It leaves out a request whose caller has gone, that a drain has cut, or that has failed because a [Class] refused it.
-func (a *App) CountAnswer(ctx context.Context, connection string, failed bool) {
-	a.countAnswer(ctx, connection, failed)
+// A request has also failed if it has passed its deadline, or if its caller has left after a second or more. A request during a drain
+// does not count, and neither does one that has failed because a [Class] refused it.
+func (a *App) CountStatus(ctx context.Context, connection string, status int) {
+	a.gate.countStatus(ctx, connection, status)
 }
 
-func (a *App) countAnswer(ctx context.Context, connection string, failed bool) (isCounted bool) {
+// CountAnswer is [App.CountStatus] for a call that has no status, such as a message of a queue.
+func (a *App) CountAnswer(ctx context.Context, connection string, failed bool) {
+	status := http.StatusOK
+	if failed {
+		status = http.StatusInternalServerError
+	}
+	a.gate.countStatus(ctx, connection, status)
+}
+
+// NoteStream marks an admitted request whose answer comes in parts, so that it may last and its caller may leave at any time.
+// It is for adapters of frameworks.
+func (a *App) NoteStream(ctx context.Context) {
+	if v := visitOf(ctx); v != nil {
+		v.hasParts.Store(true)
+	}
+}
+
+// IsJudged reports whether a rollout compares the releases of the service at present. Caches sample more loads then.
+func (a *App) IsJudged() bool { return a.gate.answers.isJudged.Load() }
+
+// CountLoad counts a load that a cache has sampled. A rollout judges those of each template like a route.
+func (a *App) CountLoad(template string, failed bool) {
+	s := &a.gate.answers
+	s.addBackground(s.second(), "loads of "+template, failed)
+}
+
+func (g *gate) countStatus(ctx context.Context, connection string, status int) (isAnswered bool) {
 	v := visitOf(ctx)
 	if v == nil { // a probe
 		return false
@@ -30,142 +68,84 @@ func (a *App) countAnswer(ctx context.Context, connection string, failed bool) (
 		v.outer.isUncounted.Store(true)
 	}
 
-	isRefused := failed && v.refused.Load()
-	if isRefused || v.isUncounted.Load() || ctx.Err() != nil {
+	isRefused := status >= http.StatusInternalServerError && v.refused.Load()
+	if isRefused || v.isUncounted.Load() {
 		return false
 	}
 
-	answer := api.RequestCount{Requests: 1, Errors: asNumber(failed)}
-	a.gate.answers.add(a.gate.answers.second(), connection, answer)
+	now := time.Now()
+	if isTooLate := v.hasPassedWriteTimeout(now); isTooLate || ctx.Err() != nil {
+		if g.isOpen() && (isTooLate || v.wasAbandoned(now)) {
+			g.answers.addAbandoned(now, v)
+		}
+		return false
+	}
+
+	g.answers.add(now, v, connection, kindOfAnswer(status), g.isOpen())
 	return true
+}
+
+func kindOfAnswer(status int) answerKind {
+	switch {
+	case status >= http.StatusInternalServerError:
+		return answerServerError
+	case status >= http.StatusBadRequest:
+		return answerClientError
+	}
+	return answerGood
+}
+
+// wasAbandoned reports whether a request whose caller waits no longer has failed.
+func (v *visit) wasAbandoned(now time.Time) bool {
+	if v.isStream() {
+		return false
+	}
+
+	// The caller of a gRPC call has the same deadline, so its cancellation may arrive just before that passes here.
+	const deadlineSkew = 20 * time.Millisecond
+	deadline, hasDeadline := v.caller.Deadline()
+	hasTimedOut := errors.Is(v.caller.Err(), context.DeadlineExceeded) || (hasDeadline && deadline.Sub(now) < deadlineSkew)
+	return hasTimedOut || now.Sub(v.since) >= abandonedAfter
+}
+
+// countRunning looks at the requests that are still running, because a handler that hangs never counts its own.
+func (g *gate) countRunning(now time.Time) {
+	var waiting []*visit
+	for _, v := range g.visits.running() {
+		switch {
+		case !g.isOpen(), v.isStream(), v.isUncounted.Load(), v.hasInner.Load():
+		case !v.hasLostCaller():
+			waiting = append(waiting, v)
+		case v.wasAbandoned(now):
+			g.answers.addAbandoned(now, v)
+		}
+	}
+	g.answers.noteWaiting(now, waiting)
 }
 
 // serveAndCount serves an admitted request, and counts its answer.
 func (a *App) serveAndCount(next http.Handler, w http.ResponseWriter, r *http.Request) {
-	w, seen := watchStatus(w)
-	failed := true // unless the handler returns
+	v := visitOf(r.Context())
+	w, seen := watchStatus(w, v)
+	status := http.StatusInternalServerError // unless the handler returns
 	defer func() {
-		if !a.countAnswer(r.Context(), r.RemoteAddr, failed) || failed || visitOf(r.Context()).refused.Load() {
+		if !a.gate.countStatus(r.Context(), r.RemoteAddr, status) || status != 0 || v.refused.Load() {
 			return
 		}
 
 		// A framework such as echo writes the error that its handler has returned only after its middleware, and so after this function.
-		if own, isOwn := seen.(*statusWriter); isOwn && own.status == 0 {
-			own.onLateError = func() { a.gate.answers.add(a.gate.answers.second(), r.RemoteAddr, api.RequestCount{Errors: 1}) }
+		if own, isOwn := seen.(*statusWriter); isOwn {
+			own.onLateError = func() { a.gate.answers.addLateError(time.Now(), v, r.RemoteAddr, a.gate.isOpen()) }
 		}
 	}()
 
 	next.ServeHTTP(w, r)
-	failed = seen.Status() >= http.StatusInternalServerError
+	status = seen.Status()
 }
 
 // leaveUncounted keeps a probe out of the counts, whatever its path is.
 func leaveUncounted(ctx context.Context) {
 	if v := visitOf(ctx); v != nil {
 		v.isUncounted.Store(true)
-	}
-}
-
-// answers counts the answered requests and the server errors: in all for the metrics, and by the second for the leader.
-type answers struct {
-	began time.Time
-
-	mu      sync.Mutex
-	total   api.RequestCount
-	seconds [api.CountedSecondsMax + 1]answersInSecond // by their number, in a ring
-	scanner scanner
-}
-
-type answersInSecond struct {
-	number             int64
-	all, oneConnection api.RequestCount
-}
-
-// second returns the number of the present second. The first one is 1.
-func (s *answers) second() int64 { return 1 + int64(time.Since(s.began)/time.Second) }
-
-// add counts a request, or the error of one that was counted before.
-func (s *answers) add(second int64, connection string, answer api.RequestCount) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	counts := &s.seconds[second%int64(len(s.seconds))]
-	if counts.number != second {
-		*counts = answersInSecond{number: second}
-	}
-
-	addTo := func(sum *api.RequestCount) {
-		sum.Errors += answer.Errors
-		sum.Requests = max(sum.Requests+answer.Requests, sum.Errors) // a late error may belong to a request of the second before
-	}
-	addTo(&s.total)
-	addTo(&counts.all)
-	if s.scanner.sends(second, connection, answer) {
-		addTo(&counts.oneConnection)
-	}
-}
-
-func (s *answers) totals() api.RequestCount {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.total
-}
-
-// report returns the whole seconds after a reported one and before the present one, or nil if they have no requests.
-func (s *answers) report(reported, present int64) *api.RequestsBySecond {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var all, one api.CountsBySecond
-	for second := max(reported+1, present-api.CountedSecondsMax); second < present; second++ {
-		counts := s.seconds[second%int64(len(s.seconds))]
-		if counts.number != second {
-			counts = answersInSecond{}
-		}
-		all, one = withSecond(all, counts.all), withSecond(one, counts.oneConnection)
-	}
-
-	isAny := func(n uint32) bool { return n > 0 }
-	if !slices.ContainsFunc(all.Requests, isAny) {
-		return nil
-	}
-	report := &api.RequestsBySecond{Last: uint64(present - 1), CountsBySecond: all}
-	if slices.ContainsFunc(one.Requests, isAny) {
-		report.OneConnection = &one
-	}
-	return report
-}
-
-func withSecond(counts api.CountsBySecond, second api.RequestCount) api.CountsBySecond {
-	return api.CountsBySecond{Requests: append(counts.Requests, uint32(second.Requests)), Errors: append(counts.Errors, uint32(second.Errors))}
-}
-
-// reporting holds the state of a member's reports of answers. Only the goroutine that sends keepalives uses it.
-type reporting struct {
-	reported int64 // the last second that a leader has received
-
-	// within is how soon the leader wants the next report. It is 0 until a response has said so, and again after a failure.
-	within time.Duration
-}
-
-// addReport adds the new counts to a keepalive, and returns how long that may wait for news.
-func (m *member) addReport(body *api.KeepaliveInstance, wait time.Duration) time.Duration {
-	if m.reporting.within == 0 {
-		return wait
-	}
-	body.Stale = m.app.stale.report(time.Now())
-
-	answers := &m.app.gate.answers
-	if answers.totals().Requests == 0 { // a rollout needs no frequent reports from a worker without requests
-		return wait
-	}
-
-	body.Answered = answers.report(m.reporting.reported, answers.second())
-	return min(wait, m.reporting.within)
-}
-
-// noteReport takes the response to a keepalive, which is zero after a failure.
-func (m *member) noteReport(sent *api.RequestsBySecond, got api.InstanceLease) {
-	m.reporting.within = time.Duration(got.ReportWithinMs) * time.Millisecond
-	if sent != nil && got.ReportWithinMs > 0 {
-		m.reporting.reported = int64(sent.Last)
 	}
 }

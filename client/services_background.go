@@ -44,8 +44,8 @@ func newBackground(a *App) *background {
 
 // Go runs background work, such as the reader of a queue. Its context ends in phase consumers, which waits for it. If
 // it does not return then, or returns an error other than its context's, the exit code is ExitLeftovers. An earlier
-// error or panic is logged and the instance continues, unless the work is Essential. If the drain is undone, the work
-// is started again. Work that a drain should let finish uses [App.Cutoff].
+// error or panic is logged and the instance continues, unless the work is Essential. A panic in a new release fails its
+// rollout. If the drain is undone, the work is started again. Work that a drain should let finish uses [App.Cutoff].
 //
 // ErrStopping means that the phase has begun, ErrConfig that 1,000 are running.
 func (a *App) Go(name string, run func(ctx context.Context) error, opts ...GoOption) error {
@@ -79,8 +79,11 @@ func (b *background) startLocked(w *worker, at *lifecycle) {
 
 // protected calls work, logs a panic with its stack, and returns it as an error.
 func (b *background) protected(ctx context.Context, w *worker) (err error) {
+	end := b.app.gate.jobs.begin(w.name)
 	defer func() {
-		if p := recover(); p != nil {
+		p := recover()
+		end(p != nil)
+		if p != nil {
 			err = fmt.Errorf("panic: %v", p)
 			logPanic(b.app.log, fmt.Sprintf("background work %q", w.name), p)
 		}
@@ -91,7 +94,7 @@ func (b *background) protected(ctx context.Context, w *worker) (err error) {
 // dispensableKey is the context key that says whether the instance goes on after its background work has failed.
 type dispensableKey struct{}
 
-// wouldFailUnnoticed reports whether a context belongs to background work whose failure neither ends the instance nor fails a rollout.
+// wouldFailUnnoticed reports whether a context belongs to background work whose error neither ends the instance nor fails a rollout.
 func wouldFailUnnoticed(ctx context.Context) bool {
 	isDispensable, _ := ctx.Value(dispensableKey{}).(bool)
 	return isDispensable

@@ -63,7 +63,7 @@ func (c *Class) Handler(next http.Handler) http.Handler {
 			status = http.StatusOK
 			return
 		}
-		watched, seen := watchStatus(w)
+		watched, seen := watchStatus(w, nil)
 		next.ServeHTTP(watched, admitted)
 		status = cmp.Or(seen.Status(), http.StatusOK)
 	})

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -39,6 +40,7 @@ type gate struct {
 	late      atomic.Uint64 // requests refused because the instance stops
 	writes    atomic.Uint64 // requests refused because the service is read-only
 	answers   answers
+	jobs      jobs
 	visits    visits
 	reads     reads
 	classes   classes
@@ -55,6 +57,8 @@ func newGate() *gate {
 func (g *gate) cancel(why error) { g.hard.Load().end(why) }
 
 func (g *gate) set(m gateMode) { g.mode.Store(int32(m)) }
+
+func (g *gate) isOpen() bool { return gateMode(g.mode.Load()) == gateOpen }
 
 // duck makes an open gate a lame duck. A gate that already rejects, because the instance was fenced, stays closed.
 func (g *gate) duck() { g.mode.CompareAndSwap(int32(gateOpen), int32(gateLameDuck)) }
@@ -107,7 +111,7 @@ func exempt(path string) bool {
 
 // Route has what a web framework knows about a request before the gate.
 type Route struct {
-	Pattern string // as registered, such as /orders/:id; logs use it for unfinished requests
+	Pattern string // as registered, such as /orders/:id; rollouts compare errors by it, and logs name unfinished requests
 	Reads   bool   // the route only reads, although its method is one that writes
 }
 
@@ -131,8 +135,11 @@ func (a *App) admit(w http.ResponseWriter, r *http.Request, route Route, router 
 		turnedAwayFor(err).write(w)
 		return nil, nil, false
 	}
-	v := &visit{method: r.Method, host: r.Host, path: r.URL.Path, pattern: route.Pattern, router: router, writes: writes,
+	v := &visit{method: r.Method, path: r.URL.Path, pattern: patternOf(r, route, router), writes: writes, hasBody: r.ContentLength != 0,
 		outer: visitOf(r.Context())}
+	if v.outer != nil {
+		v.outer.hasInner.Store(true)
+	}
 	if r.ProtoMajor == 1 { // requests of HTTP/2 share a connection
 		v.conn, _ = r.Context().Value(connKey{}).(net.Conn)
 	}
@@ -141,6 +148,18 @@ func (a *App) admit(w http.ResponseWriter, r *http.Request, route Route, router 
 	v.endless.Store(endless)
 	ctx, leave := a.host(r.Context(), v)
 	return r.WithContext(ctx), leave, true
+}
+
+// patternOf returns the pattern of a request's route as far as it is known before the handler runs, or "".
+func patternOf(r *http.Request, route Route, router *http.ServeMux) string {
+	switch {
+	case r.Method == http.MethodConnect: // a ServeMux may give its path as the pattern
+		return route.Pattern
+	case router != nil:
+		_, pattern := router.Handler(r)
+		return pattern
+	}
+	return cmp.Or(route.Pattern, r.Pattern)
 }
 
 func (a *App) mayWrite(r *http.Request, route Route) bool {
@@ -229,10 +248,14 @@ func (f turnedAway) write(w http.ResponseWriter) {
 	_ = json.NewEncoder(w).Encode(body) // the client may have left; there is nobody to inform
 }
 
+// RequestCutoff returns a context that ends when the present or the next drain stops waiting for the running requests. It is for
+// adapters whose server waits for its handlers too.
+func (a *App) RequestCutoff() context.Context { return a.gate.hard.Load().ctx }
+
 // Handler counts the requests to next while they run, except /healthz, /readyz and /metrics. When the instance stops,
 // answers first carry "Connection: close"; then new requests get 503 with Retry-After. While the service is read-only,
 // requests that write get the same: see [App.Reads]. The log names unfinished requests by path, or by pattern if next
-// is an [http.ServeMux]. It also counts the answers with a server error, see [App.CountAnswer].
+// is an [http.ServeMux]. It also counts the requests that fail, by pattern or else by method: see [App.CountStatus].
 func (a *App) Handler(next http.Handler) http.Handler {
 	router, _ := next.(*http.ServeMux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

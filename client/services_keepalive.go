@@ -218,6 +218,52 @@ func (m *member) keepaliveBody() (path string, body api.KeepaliveInstance) {
 	return path, body
 }
 
+// reporting holds the state of a member's reports of answers. Only the goroutine that sends keepalives uses it.
+type reporting struct {
+	reported, routesReported int64 // the last second that a leader has received
+
+	// These say what the leader wants, and how soon. They are zero until a response has said so, and again after a failure, because a
+	// node refuses a keepalive with a field that it does not know.
+	within                 time.Duration
+	wantsHung, wantsRoutes bool
+}
+
+// addReport adds the new counts to a keepalive, and returns how long that may wait for news.
+func (m *member) addReport(body *api.KeepaliveInstance, wait time.Duration) time.Duration {
+	if m.reporting.within == 0 {
+		return wait
+	}
+	now, answers := time.Now(), &m.app.gate.answers
+	body.Stale = m.app.stale.report(now)
+
+	m.app.gate.countRunning(now)
+	m.app.gate.jobs.count(answers, answers.secondAt(now))
+	if answers.isEmpty() { // a rollout needs no frequent reports from it
+		return wait
+	}
+
+	body.Answered = answers.report(m.reporting, answers.secondAt(now))
+	return min(wait, m.reporting.within)
+}
+
+// noteReport takes the response to a keepalive, which is zero after a failure.
+func (m *member) noteReport(sent *api.RequestsBySecond, got api.InstanceLease) {
+	r := &m.reporting
+	r.within = time.Duration(got.ReportWithinMs) * time.Millisecond
+	r.wantsHung = got.ReportHung
+	r.wantsRoutes = got.ReportRoutes
+	m.app.gate.answers.isJudged.Store(got.ReportRoutes)
+
+	if sent != nil && r.within > 0 {
+		r.reported = int64(sent.Last)
+	}
+	if !r.wantsRoutes { // so that a new rollout or a new leader gets the last minute
+		r.routesReported = 0
+	} else if sent != nil && sent.Routes != nil {
+		r.routesReported = int64(sent.Last)
+	}
+}
+
 func (m *member) isLeaving() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -11,13 +11,13 @@ import (
 type statusRecorder interface{ Status() int }
 
 // watchStatus returns a writer whose status seen knows. Handlers and frameworks find the abilities of a writer by type
-// assertions, so it has those of the server's own writers.
-func watchStatus(w http.ResponseWriter) (watched http.ResponseWriter, seen statusRecorder) {
+// assertions, so it has those of the server's own writers. A flush marks the request as a stream, unless that is nil.
+func watchStatus(w http.ResponseWriter, request *visit) (watched http.ResponseWriter, seen statusRecorder) {
 	if recorder, records := w.(statusRecorder); records {
 		return w, recorder
 	}
 
-	own := &statusWriter{ResponseWriter: w}
+	own := &statusWriter{ResponseWriter: w, request: request}
 	if _, canHijack := w.(http.Hijacker); canHijack {
 		return hijackingWriter{own}, own
 	}
@@ -27,6 +27,7 @@ func watchStatus(w http.ResponseWriter) (watched http.ResponseWriter, seen statu
 // statusWriter records the status. http.NewResponseController reaches all other abilities of the writer.
 type statusWriter struct {
 	http.ResponseWriter
+	request     *visit
 	status      int
 	onLateError func() // called for a status from 500 up; may be nil
 }
@@ -81,6 +82,9 @@ func (w *statusWriter) Flush() { _ = w.FlushError() } // http.Flusher ignores er
 
 func (w *statusWriter) FlushError() error {
 	w.status = w.answered()
+	if w.request != nil {
+		w.request.hasParts.Store(true)
+	}
 	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 

@@ -50,9 +50,12 @@ func (d *drain) reject(ctx context.Context) (int, error) {
 	defer streams.Stop()
 	patient, cancel := d.pace.context(ctx, inOrder)
 	defer cancel()
-	slow := a.gate.wait(patient)
+	slow, areUnwanted := d.awaitRequests(patient)
 	if slow == 0 || d.ctx.Err() != nil {
 		return 0, nil
+	}
+	if areUnwanted {
+		return d.leaveUnwanted()
 	}
 	d.cancelRequests()
 	if left := a.gate.wait(ctx); left > 0 {

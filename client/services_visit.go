@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -28,20 +28,25 @@ const (
 type visit struct {
 	statement.Request
 
-	method, host, path string
-	pattern            string         // of the route, if the framework found it before the gate
-	router             *http.ServeMux // finds the route later, or nil
-	since              time.Time
-	writes             bool
-	class              atomic.Pointer[Class] // the innermost class
-	refused            atomic.Bool           // by a class
-	isUncounted        atomic.Bool           // its answer: it is a probe, or an inner gate has counted it
-	outer              *visit                // of a gate that the request has passed before, or nil
-	endless            atomic.Bool           // a stream: it does not end by itself, and its client reconnects
-	unawaited          atomic.Bool           // it may have committed something since its last barrier
-	upgraded           bool                  // to another protocol, such as WebSocket
-	conn               net.Conn              // nil if requests share it, or if Run does not know the server
-	cancel             context.CancelCauseFunc
+	method, path string
+	pattern      string          // of the route, if it is known before the handler runs
+	caller       context.Context // with which the request has come
+	since        time.Time
+	writes       bool
+	hasBody      bool
+	class        atomic.Pointer[Class] // the innermost class
+	refused      atomic.Bool           // by a class
+	isUncounted  atomic.Bool           // its answer: it is a probe, or an inner gate has counted it
+	outer        *visit                // of a gate that the request has passed before, or nil
+	hasInner     atomic.Bool           // it is the outer visit of another one
+	endless      atomic.Bool           // a stream: it does not end by itself, and its client reconnects
+	hasParts     atomic.Bool           // a stream that may end by itself
+	unawaited    atomic.Bool           // it may have committed something since its last barrier
+	upgraded     bool                  // to another protocol, such as WebSocket
+	conn         net.Conn              // nil if requests share it, or if Run does not know the server
+	cancel       context.CancelCauseFunc
+
+	isCountedAbandoned, isCountedHung bool // guarded by answers.mu
 }
 
 type visitKey = statement.RequestKey
@@ -52,19 +57,15 @@ func visitOf(ctx context.Context) *visit {
 	return v
 }
 
-// route returns the name of the request's route. It asks the router again, instead of reading the pattern that the
-// router wrote into the request, because others must not read the request while its handler runs. It is rarely needed.
+func (v *visit) isStream() bool { return v.endless.Load() || v.hasParts.Load() }
+
+func (v *visit) routeName() routeName { return routeName{method: v.method, pattern: v.pattern} }
+
+// route describes the request for the log, which may have its path.
 func (v *visit) route() string {
-	pattern := v.pattern
-	if pattern == "" && v.router != nil {
-		_, pattern = v.router.Handler(&http.Request{Method: v.method, Host: v.host, URL: &url.URL{Path: v.path}})
-	}
-	if pattern == "" {
-		pattern = v.path[:min(len(v.path), routeBytesMax)]
-	}
-	if v.method != "" && !strings.Contains(pattern, " ") {
-		pattern = v.method + " " + pattern
-	}
+	name := v.routeName()
+	name.pattern = cmp.Or(name.pattern, v.path[:min(len(v.path), routeBytesMax)])
+	pattern := name.String()
 	if c := v.class.Load(); c != nil {
 		pattern += " (" + c.name + ")"
 	}
@@ -90,6 +91,12 @@ func (s *visits) remove(v *visit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.all, v)
+}
+
+func (s *visits) running() []*visit {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.all))
 }
 
 // streaming reports whether a request will last until its client leaves: a WebSocket, or the EventSource of a browser.
@@ -139,12 +146,7 @@ func (s *visits) cut() int {
 
 // list returns the routes of the running requests with their numbers, the most frequent first.
 func (s *visits) list() []string {
-	s.mu.Lock()
-	all := make([]*visit, 0, len(s.all))
-	for v := range s.all {
-		all = append(all, v)
-	}
-	s.mu.Unlock()
+	all := s.running()
 	type group struct {
 		route  string
 		count  int

@@ -104,6 +104,7 @@ const (
 	kindNoteCrashLoop
 	kindJoinCauses
 	kindNoteWrites
+	kindHoldRollout
 )
 
 type kindInfo struct {
@@ -154,6 +155,7 @@ var kinds = [256]kindInfo{
 	kindPauseRollout:  {"PauseRollout", decodeAs[PauseRollout]},
 	kindResumeRollout: {"ResumeRollout", decodeAs[ResumeRollout]},
 	kindCancelRollout: {"CancelRollout", decodeAs[CancelRollout]},
+	kindHoldRollout:   {"HoldRollout", decodeAs[HoldRollout]},
 
 	kindNewCleanup:        {"NewCleanup", decodeAs[NewCleanup]},
 	kindCheckpointCleanup: {"CheckpointCleanup", decodeAs[CheckpointCleanup]},

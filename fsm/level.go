@@ -81,6 +81,22 @@ func (JoinCauses) level() int { return Level }
 
 func (NoteWrites) level() int { return Level }
 
+func (HoldRollout) level() int { return Level }
+
+func (c NewRollout) level() int { return levelIf(c.HoldInDoubt) }
+
+func (c NewRollout) reduced() Command {
+	c.HoldInDoubt = false
+	return c
+}
+
+func (c CancelRollout) level() int { return levelIf(c.Instance != "") }
+
+func (c CancelRollout) reduced() Command {
+	c.Instance = ""
+	return c
+}
+
 func (c SettleEvents) level() int { return levelIf(c.Packs) }
 
 func (c SettleEvents) reduced() Command {

@@ -59,6 +59,9 @@ type tallies struct {
 	EarlierDueAt   uint64 `cbor:"28,keyasint,omitempty" json:",omitempty"` // cluster time by which an earlier service must serve again
 	RoomDueAt      uint64 `cbor:"38,keyasint,omitempty" json:",omitempty"` // see awaitRoom
 
+	Doubt     string `cbor:"39,keyasint,omitempty" json:",omitempty"` // see HoldRollout
+	HeldUntil uint64 `cbor:"40,keyasint,omitempty" json:",omitempty"` // cluster time; 0 without a hold
+
 	Failures   int `cbor:"17,keyasint,omitempty"`
 	Exits      int `cbor:"18,keyasint,omitempty"` // of new instances, without a known reason
 	Excused    int `cbor:"19,keyasint,omitempty"` // missing instances for which the step waits no longer

@@ -25,6 +25,8 @@ type suspicion struct {
 	Stopped      []string `cbor:"10,keyasint,omitempty" json:",omitempty"` // progress.StoppedNames of the last one that has reached the service
 	StoppedSince uint64   `cbor:"11,keyasint,omitempty" json:",omitempty"` // when its step began
 	KeepsNames   bool     `cbor:"12,keyasint,omitempty" json:",omitempty"` // one of them has come back under its name, and has left Stopped
+
+	Condemned string `cbor:"13,keyasint,omitempty" json:",omitempty"` // the last release that has failed a rollout with its errors
 }
 
 // clears reports whether an instance has the release that ran before the unsuccessful rollouts.
@@ -77,6 +79,9 @@ func (s *services) recordSuspicion(p Rollout) {
 			}
 			if p.KnowsPast {
 				doubt = s.withReach(doubt, r.Suspicion == nil, p, step)
+			}
+			if p.Condemned != nil && i == p.Step {
+				doubt.Condemned = p.Condemned.Release
 			}
 			r.Suspicion = &doubt
 		})

@@ -2,8 +2,8 @@ package fsm
 
 import "slices"
 
-// The leader compares the errors of new and outdated instances outside the state, and fails a rollout with [CancelRollout]. This file
-// only selects the instances to compare. No rule of a restart reads it.
+// The leader compares the errors of new and outdated instances outside the state, and acts with [HoldRollout] and [CancelRollout].
+// This file only selects the instances to compare. No rule of a restart reads it.
 
 // formerMax limits the outdated instances with which a new one is compared, because that happens at each of its keepalives.
 const formerMax = 16
@@ -13,9 +13,12 @@ type Trial struct {
 	Rollout uint64
 	IsNew   bool
 
+	MayHold   bool   // the rollout can wait for a doubt, which it cannot if it was created before an upgrade was finished
+	HeldUntil uint64 // cluster time; 0 without a hold
+
 	// The other fields are set only for a new instance.
 	Since   uint64   // cluster time since which it has served in this rollout
-	Former  []string // ids of the outdated instances that serve
+	Former  []string // ids of the outdated instances that serve; suspects only if there are no others
 	Stopped []string // ids of the outdated ones that have left the load balancer in this rollout; with IsAlone, its predecessor comes first
 	IsAlone bool     // the service has no other instance, and is not expected to
 }
@@ -26,6 +29,12 @@ func (s *services) JudgesErrors(service string) bool {
 	return p.JudgesErrors && p.Steps[p.Step].Service == service && p.Steps[p.Step].Begun
 }
 
+// JudgesRoutes reports whether such a rollout compares each route. That raises more doubts, so it must be able to wait for them.
+func (s *services) JudgesRoutes(service string) bool {
+	p, _ := s.rollouts.get(s.working[service])
+	return p.HoldsInDoubt && s.JudgesErrors(service)
+}
+
 // TrialOf returns the part of an instance in a rollout. It returns false if the instance has none.
 func (s *services) TrialOf(v Instance) (Trial, bool) {
 	if !s.JudgesErrors(v.Service) || !v.getsTraffic() {
@@ -33,8 +42,9 @@ func (s *services) TrialOf(v Instance) (Trial, bool) {
 	}
 	p, _ := s.rollouts.get(s.working[v.Service])
 	step := &p.Steps[p.Step]
+	trial := Trial{Rollout: p.ID, MayHold: p.HoldsInDoubt, HeldUntil: step.Progress.HeldUntil}
 	if p.isOutdated(step, &v) {
-		return Trial{Rollout: p.ID}, true
+		return trial, true
 	}
 
 	// A rollback must not fail for an instance that has had the former release all along.
@@ -43,7 +53,7 @@ func (s *services) TrialOf(v Instance) (Trial, bool) {
 		return Trial{}, false
 	}
 
-	trial := Trial{Rollout: p.ID, IsNew: true, Since: p.StartedAt}
+	trial.IsNew, trial.Since = true, p.StartedAt
 	for _, moment := range v.History {
 		if moment.State == InstanceReady {
 			trial.Since = max(trial.Since, moment.At)
@@ -52,14 +62,22 @@ func (s *services) TrialOf(v Instance) (Trial, bool) {
 
 	// The youngest instances stop last, so they can be compared for the longest time.
 	others := 0
+	var suspects []string
 	for _, other := range slices.Backward(s.members[v.Service]) {
 		if other.ID == v.ID || !other.getsTraffic() {
 			continue
 		}
 		others++
-		if len(trial.Former) < formerMax && p.isOutdated(step, other) {
+		switch {
+		case len(trial.Former) == formerMax || !p.isOutdated(step, other):
+		case record.suspects(*other):
+			suspects = append(suspects, other.ID)
+		default:
 			trial.Former = append(trial.Former, other.ID)
 		}
+	}
+	if len(trial.Former) == 0 {
+		trial.Former = suspects[:min(len(suspects), formerMax)]
 	}
 	service, _ := s.services.get(v.Service)
 	trial.IsAlone = others == 0 && s.expected(service) <= 1

@@ -254,7 +254,8 @@ func (s *services) whyMissing(service Service, missing int) Why {
 // WhyService explains how many instances of a service may stop now, and why not more. It also names a recent crash.
 func (s *services) WhyService(service Service) Why {
 	w := s.whyBudget(service)
-	w.Children = slices.Concat(w.Children, s.whyCrashed(service.Name), s.whySurplus(service))
+	working, _ := s.rollouts.get(s.working[service.Name])
+	w.Children = slices.Concat(working.whyHeld(), w.Children, s.whyCrashed(service.Name), s.whySurplus(service))
 	return w
 }
 
@@ -287,7 +288,9 @@ func (s *services) WhyRollout(p Rollout) Why {
 		return p.whyEnded(name + " has finished")
 	case RolloutFailed:
 		w := p.whyEnded(name + " has failed")
-		if p.Failure != "" {
+		if p.Condemned != nil {
+			w.Next = s.adviseOnErrors(p)
+		} else if p.Failure != "" {
 			w.Next = "Look at that instance's log. Then install the former release or a fix, and start a new rollout."
 		} else if step := p.failedStep(); step.Progress != nil && step.Progress.LacksOnlyAbsent {
 			done := "All instances that run have been restarted. If the others"
@@ -311,6 +314,7 @@ func (s *services) WhyRollout(p Rollout) Why {
 		}
 	}
 	w := Why{Text: fmt.Sprintf("%s has finished %d of %s of %s.", name, through, instances(len(step.Targets)), step.Service), Since: p.StartedAt, Ends: p.DeadlineAt}
+	w.Children = p.whyHeld()
 	switch {
 	case p.State == RolloutPaused:
 		w.Children = append(w.Children, Why{Text: "It is paused" + because(p.Why) + ".", Next: fmt.Sprintf("quiesce rollout resume %d", p.ID)})

@@ -294,6 +294,9 @@ func (st *story) rolloutCommand() Command {
 	case 2:
 		return CancelRollout{ID: last.ID, Failed: st.r.IntN(2) == 0}
 	case 3:
+		if last.HoldsInDoubt && last.State.underWay() {
+			return HoldRollout{ID: last.ID, Service: last.Steps[last.Step].Service, Doubt: []string{"", "it looks worse"}[st.next%2]}
+		}
 		return StartRollout{ID: last.ID}
 	case 4:
 		var id uint64
@@ -312,6 +315,7 @@ func (st *story) rolloutCommand() Command {
 		}
 		today := RolloutOf(c)
 		today.Start = st.r.IntN(3) > 0
+		today.JudgeErrors = c.Intent == RolloutRestart
 		return today
 	}
 	return NewRollout{Rules: c, Start: st.r.IntN(3) > 0, AwaitLost: st.next%3 > 0, FollowReplacements: st.next%3 > 1 || st.next%6 == 1, JudgeNew: st.next%6 < 3}

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -17,13 +18,28 @@ func checkRequests(report *api.RequestsBySecond) *refusal {
 		return nil
 	}
 
-	if !isPartOf(report.Errors, report.Requests) {
-		return invalid("body.answered.errors", "must have a number for each second, which does not exceed its requests")
+	if p := checkCounts("body.answered", report.CountsBySecond, report.OneConnection); p != nil {
+		return p
+	}
+	if report.Hung != nil && len(report.Hung) != len(report.Requests) {
+		return invalid("body.answered.hung", "must have a number for each second")
+	}
+	for i, route := range report.Routes {
+		if p := checkCounts(fmt.Sprintf("body.answered.routes[%d]", i), route.CountsBySecond, route.OneConnection); p != nil {
+			return p
+		}
+	}
+	return nil
+}
+
+func checkCounts(location string, all api.CountsBySecond, oneConnection *api.CountsBySecond) *refusal {
+	if !isPartOf(all.Errors, all.Requests) {
+		return invalid(location+".errors", "must have a number for each second, which does not exceed its requests")
 	}
 
-	one := cmp.Or(report.OneConnection, &report.CountsBySecond)
-	if !isPartOf(one.Requests, report.Requests) || !isPartOf(one.Errors, report.Errors) || !isPartOf(one.Errors, one.Requests) {
-		return invalid("body.answered.one_connection", "must have numbers for each second, which do not exceed those of all connections")
+	one := cmp.Or(oneConnection, &all)
+	if !isPartOf(one.Requests, all.Requests) || !isPartOf(one.Errors, all.Errors) || !isPartOf(one.Errors, one.Requests) {
+		return invalid(location+".one_connection", "must have numbers for each second, which do not exceed those of all connections")
 	}
 	return nil
 }
@@ -32,24 +48,34 @@ func isPartOf(part, whole []uint32) bool {
 	return slices.EqualFunc(part, whole, func(p, w uint32) bool { return p <= w })
 }
 
-// judgeErrors stores the counts of an instance, and fails the rollout that has started it if it is clearly worse than the former release.
+// judgeErrors stores the counts of an instance, and holds or fails the rollout that has started it if it is worse than the former release.
 // It must run before the lease is renewed, because that can make the instance available, and let the rollout stop the next one.
 func (s *Server) judgeErrors(ctx context.Context, v fsm.Instance, report *api.RequestsBySecond) {
-	if report == nil || !slices.ContainsFunc(report.Requests, func(n uint32) bool { return n > 0 }) {
-		return
-	}
-
 	var found errorrate.Finding
-	s.view(func(now view) { found = s.cfg.Errors.Note(now.State, now.now, v, *report) })
-	if !found.IsWorse {
+	s.view(func(now view) { found = s.cfg.Errors.Note(now.State, now.now, v, report) })
+
+	var command fsm.Command
+	switch found.Action {
+	case errorrate.Nothing:
 		return
+	case errorrate.Hold:
+		command = fsm.HoldRollout{ID: found.Rollout, Service: v.Service, Doubt: describeDoubt(v, found.Verdict)}
+	case errorrate.Release:
+		command = fsm.HoldRollout{ID: found.Rollout, Service: v.Service}
+	case errorrate.Fail:
+		command = fsm.CancelRollout{ID: found.Rollout, Reason: describeDoubt(v, found.Verdict), Failed: true, ForErrors: true, Instance: v.ID}
 	}
 
-	why := explain.WorseRelease(v.Service, v.Name, api.RequestCount(found.New), api.RequestCount(found.Former))
-	verdict := fsm.CancelRollout{ID: found.Rollout, Reason: why, Failed: true, ForErrors: true}
-	if _, err := s.rep.Propose(ctx, fsm.Op{Command: verdict}); err != nil { // the next keepalive leads to the same verdict
-		s.log.WarnContext(ctx, "cannot fail a rollout whose release answers with errors", "rollout", found.Rollout, "err", err)
+	if _, err := s.rep.Propose(ctx, fsm.Op{Command: command}); err != nil { // the next keepalive leads to the same finding
+		s.log.WarnContext(ctx, "cannot act on the errors of a rollout's new instance", "rollout", found.Rollout, "err", err)
 	}
+}
+
+func describeDoubt(v fsm.Instance, doubt errorrate.Verdict) string {
+	if doubt.StalledMs > 0 {
+		return explain.StalledRelease(v.Service, v.Name, doubt.Route, doubt.New.Requests, doubt.StalledMs)
+	}
+	return explain.WorseRelease(v.Service, v.Name, doubt.Route, api.RequestCount(doubt.New), api.RequestCount(doubt.Former))
 }
 
 // errorsOfStep returns the figures of a step of a rollout, or nil if this node has not judged them.

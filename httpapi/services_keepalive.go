@@ -177,6 +177,8 @@ func (s *Server) leaseOf(k *keepalive, wantedBy string) (*answer[api.InstanceLea
 		out.Body.Held = heldOf(now, v.Session, heldTokensMax)
 		out.Body.ReadOnly, out.Body.Index = newsOf(now.State, v)
 		out.Body.ReportWithinMs = errorrate.ReportWithinMs(now.State, v.Service)
+		out.Body.ReportHung = true
+		out.Body.ReportRoutes = now.JudgesRoutes(v.Service)
 		if v.KillAt != 0 {
 			out.Body.KillInMs = max(1, now.until(v.KillAt))
 		}

@@ -54,8 +54,11 @@ func TestKeepalive_RefusesCountsThatContradictEachOther(t *testing.T) {
 	for counts, want := range map[string]int{
 		`"requests":[3,0],"errors":[3,0]`: 200, `"requests":[],"errors":[]`: 200,
 		`"requests":[3,0],"errors":[3]`: 422, `"requests":[3],"errors":[4]`: 422, `"requests":[-1],"errors":[0]`: 422,
-		`"requests":[3],"errors":[2],"one_connection":{"requests":[2],"errors":[2]}`: 200,
-		`"requests":[3],"errors":[2],"one_connection":{"requests":[],"errors":[]}`:   422,
+		`"requests":[3],"errors":[2],"one_connection":{"requests":[2],"errors":[2]}`:                   200,
+		`"requests":[3],"errors":[2],"one_connection":{"requests":[],"errors":[]}`:                     422,
+		`"requests":[3],"errors":[0],"hung":[9],"routes":[{"name":"GET","requests":[1],"errors":[1]}]`: 200,
+		`"requests":[3],"errors":[0],"routes":[{"name":"GET","requests":[1],"errors":[]}]`:             422,
+		`"requests":[3],"errors":[0],"hung":[9,9]`:                                                     422,
 	} {
 		r := e.do(post, "/v1/instances/"+m.ID+"/keepalive", fmt.Sprintf(`{"incarnation":%d,"answered":{"last":1,%s}}`, m.Incarnation, counts))
 		if r.status != want {

@@ -239,7 +239,10 @@ func stepOf(v view, x fsm.Rollout, i int, step fsm.RolloutStep, whole bool, sums
 			sums.Total--
 		}
 		if whole {
-			out.Targets = append(out.Targets, api.RolloutTarget{ID: t.ID, Name: t.Name, State: string(t.State), Successor: t.Successor, Why: t.Why})
+			outdated, _ := v.Instance(t.ID)
+			successor, _ := v.Instance(t.Successor)
+			out.Targets = append(out.Targets, api.RolloutTarget{ID: t.ID, Name: t.Name, State: string(t.State), Successor: t.Successor, Why: t.Why,
+				Release: outdated.Release, SuccessorRelease: successor.Release})
 		}
 	}
 	return out

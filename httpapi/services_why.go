@@ -115,6 +115,9 @@ func (v view) why(about string) (api.Why, *refusal) {
 	case "service":
 		if x, ok := v.Service(subject); ok {
 			why := v.WhyService(x)
+			if failed, hasFailed := v.FailedRollouts(v.now)[subject]; hasFailed {
+				why.Children = append(why.Children, v.WhyRollout(failed))
+			}
 			if loop, isDying := v.CrashLoop(subject, v.now); isDying {
 				loop.Children = append(loop.Children, why)
 				why = loop

@@ -105,6 +105,8 @@ type InstanceLease struct {
 	Index        uint64 `json:"index" doc:"Send it as after with the next keepalive"`
 
 	ReportWithinMs uint64 `json:"report_within_ms,omitempty" doc:"If the instance counts its answers, it should send the next keepalive with answered within this time"`
+	ReportHung     bool   `json:"report_hung,omitempty" doc:"The leader takes answered.hung"`
+	ReportRoutes   bool   `json:"report_routes,omitempty" doc:"A rollout judges the service, and asks for answered.routes"`
 
 	Failing      string `json:"failing,omitempty" doc:"The last reported error of its ready check; absent unless it is failing"`
 	NameWantedBy string `json:"name_wanted_by,omitempty" doc:"A second process tried to register with the instance's name and was refused: each process needs its own name"`

@@ -50,7 +50,7 @@ type RolloutRules struct {
 	DeadlineMs    uint64   `json:"deadline_ms,omitempty" maximum:"604800000" doc:"Time after its start when the rollout fails if it has not ended; 0: none"`
 	Reason        string   `json:"reason,omitempty" maxLength:"256"`
 	Release       string   `json:"release,omitempty" maxLength:"64" doc:"Only for a restart: restart the instances that report another release, and fail if one starts with another"`
-	IgnoreErrors  bool     `json:"ignore_errors,omitempty" doc:"Go on even if a new instance answers clearly more requests with a server error than the outdated ones"`
+	IgnoreErrors  bool     `json:"ignore_errors,omitempty" doc:"Go on even if a new instance fails clearly more requests than the outdated ones"`
 }
 
 // RolloutWish is the body of start, pause, resume and cancel.
@@ -107,6 +107,9 @@ type RolloutTarget struct {
 	State     string `json:"state" enum:"pending,queued,draining,waiting,done,undone,skipped,failed"`
 	Successor string `json:"successor,omitempty" doc:"Id of its replacement"`
 	Why       string `json:"why,omitempty"`
+
+	SuccessorRelease string `json:"successor_release,omitempty" doc:"The release that its replacement has reported"`
+	Release          string `json:"release,omitempty" doc:"The release that it has reported"`
 }
 
 // Estimate is the order of a rollout's services, and the longest time that it may take.

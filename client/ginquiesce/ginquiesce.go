@@ -12,7 +12,7 @@ import (
 
 // Gate counts the requests of all handlers after it. It refuses new requests while the instance stops, and requests
 // that write while its service is read-only (see [Reads]). Use it before every other middleware, so that their work is
-// counted, too. It also counts panics and answers from 500 up, by which a rollout tells a bad release.
+// counted, too. It also counts the requests that fail on each route, by which a rollout tells a bad release.
 func Gate(app *client.App) gin.HandlerFunc {
 	return func(c *gin.Context) {
 		admitted, leave, ok := app.Admit(c.Writer, c.Request, routeOf(c))
@@ -22,12 +22,27 @@ func Gate(app *client.App) gin.HandlerFunc {
 		}
 		defer leave()
 
-		failed := true // unless the handlers return
-		defer func() { app.CountAnswer(admitted.Context(), admitted.RemoteAddr, failed) }()
+		status := http.StatusInternalServerError // unless the handlers return
+		defer func() { app.CountStatus(admitted.Context(), admitted.RemoteAddr, status) }()
 		c.Request = admitted
+		c.Writer = &flushWatcher{ResponseWriter: c.Writer, app: app, request: admitted}
 		c.Next()
-		failed = c.Writer.Status() >= http.StatusInternalServerError
+		status = c.Writer.Status()
 	}
+}
+
+// flushWatcher tells the instance that an answer is a stream.
+type flushWatcher struct {
+	gin.ResponseWriter
+	app     *client.App
+	request *http.Request
+}
+
+func (w *flushWatcher) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *flushWatcher) Flush() {
+	w.app.NoteStream(w.request.Context())
+	w.ResponseWriter.Flush()
 }
 
 func routeOf(c *gin.Context) client.Route {

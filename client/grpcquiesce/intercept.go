@@ -3,6 +3,7 @@ package grpcquiesce
 import (
 	"context"
 	"errors"
+	"net/http"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -64,8 +65,9 @@ func (c *calls) unary(ctx context.Context, request any, info *grpc.UnaryServerIn
 		defer await()
 	}
 
+	err = errPanic // unless the handler returns
+	defer func() { c.countAnswer(ctx, err) }()
 	response, err := handler(ctx, request)
-	c.countAnswer(ctx, err)
 	return response, err
 }
 
@@ -86,12 +88,16 @@ func (c *calls) stream(server any, s grpc.ServerStream, info *grpc.StreamServerI
 		return c.untilStop(server, s, ctx, handler)
 	}
 
+	c.app.NoteStream(ctx)
+	err = errPanic // unless the handler returns
+	defer func() { c.countAnswer(ctx, err) }()
 	err = handler(server, &stream{ServerStream: s, ctx: ctx})
-	c.countAnswer(ctx, err)
 	return err
 }
 
-// countAnswer counts the codes that correspond to an HTTP status from 500 up as server errors.
+var errPanic = errors.New("the handler has panicked")
+
+// countAnswer counts a call with an HTTP status of the class that corresponds to its code.
 func (c *calls) countAnswer(ctx context.Context, err error) {
 	var connection string
 	if caller, isKnown := peer.FromContext(ctx); isKnown && caller.Addr != nil {
@@ -99,10 +105,12 @@ func (c *calls) countAnswer(ctx context.Context, err error) {
 	}
 
 	switch status.Code(err) {
+	case codes.OK:
+		c.app.CountStatus(ctx, connection, http.StatusOK)
 	case codes.Unknown, codes.Internal, codes.Unavailable, codes.Unimplemented, codes.DataLoss, codes.DeadlineExceeded:
-		c.app.CountAnswer(ctx, connection, true)
+		c.app.CountStatus(ctx, connection, http.StatusInternalServerError)
 	default:
-		c.app.CountAnswer(ctx, connection, false)
+		c.app.CountStatus(ctx, connection, http.StatusBadRequest)
 	}
 }
 

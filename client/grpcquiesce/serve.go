@@ -131,7 +131,6 @@ func (s *server) end() {
 	for in := s.present; in != nil; in = in.before {
 		in.leave()
 		in.Stop()
-		<-in.left
 	}
 	s.present = nil
 }
@@ -191,20 +190,22 @@ func (s *server) reopen(context.Context) error {
 	return nil
 }
 
-// finish waits for the running calls, and closes the connections of those that take too long.
+// finish waits for the running calls, and closes the connections of those that take too long. A handler may never
+// return, and the drain itself waits for it as long as that makes sense.
 func (s *server) finish(ctx context.Context) error {
 	for in := s.now(); in != nil; in = in.before {
 		in.leave()
 		select {
 		case <-in.left:
 			continue
+		case <-s.app.RequestCutoff().Done():
+			pause(ctx, in.left, partingMax) // for answers that are still being sent
 		case <-ctx.Done():
 		}
 		if errors.Is(context.Cause(ctx), client.ErrUndone) {
 			return nil
 		}
 		in.Stop()
-		<-in.left
 	}
 	return nil
 }

@@ -22,7 +22,10 @@ const (
 )
 
 func (t *Typed[K, V]) maybeCheck(key K, name string, stored []byte) {
-	if rand.Float64() >= t.o.checkShare || !t.checking.CompareAndSwap(false, true) {
+	// A rollout needs a load each second, or the values of the former release would hide a broken loader.
+	isJudged := t.o.checkShare > 0 && t.cache.app != nil && t.cache.app.IsJudged()
+	isSampled := isJudged || rand.Float64() < t.o.checkShare
+	if !isSampled || !t.checking.CompareAndSwap(false, true) {
 		return
 	}
 	t.cache.inBackground(func(ctx context.Context) {
@@ -36,6 +39,9 @@ func (t *Typed[K, V]) check(ctx context.Context, key K, name string, stored []by
 	req := t.requestOf(key)
 	req.allowStale = 0
 	fresh, err := c.loadOne(ctx, req)
+	if c.app != nil && ctx.Err() == nil {
+		c.app.CountLoad(t.template, err != nil)
+	}
 
 	// The pause limits the checks, and lets a writer that removes its keys itself do so.
 	if pause(ctx, checkEvery) != nil || err != nil || fresh.canceled {

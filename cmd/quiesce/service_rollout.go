@@ -237,8 +237,8 @@ also after this command has ended.
 For each service the rollout restarts the canary, observes it, and restarts the others: in waves, or as many at
 a time as the disruption budget allows. It succeeds when no outdated instance is left, and as many new ones are
 available as the service should have. It fails when a new instance crashes, fails its ready check, or is lost
-or forced, and when an instance stays missing. --halt-after tolerates some such failures. It also fails when a
-new instance answers clearly more requests with a server error than the outdated ones. To retry or to roll
+or forced, and when an instance stays missing. --halt-after tolerates some such failures. It waits while a new
+instance fails more requests than the outdated ones, and fails if that lasts for half a minute. To retry or to roll
 back, install the release and run the same command again: it begins with the instances of the failed rollout.
 
 --check runs a command repeatedly while the canary is observed. If the command fails, the rollout fails. If it
@@ -277,7 +277,7 @@ func (c *cli) rolloutNew() *cobra.Command {
 	flags.Uint32Var(&d.ask.HaltAfter, "halt-after", 0,
 		"fail after this many failures in a service; each crash counts (default 1)")
 	flags.BoolVar(&d.ask.IgnoreErrors, "ignore-errors", false,
-		"go on even if the new instances answer more requests with a server error than the outdated ones")
+		"go on even if the new instances fail more requests than the outdated ones")
 	flags.DurationVar(&d.deadline, "deadline", 0, "fail if the rollout is not over after this time")
 	flags.BoolVar(&d.ask.AllowZero, "allow-zero", false, "allow a shutdown to stop all instances")
 	flags.StringVar(&d.ask.Reason, "reason", "", "reason to show to other operators")

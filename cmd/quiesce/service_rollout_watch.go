@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -18,6 +20,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client"
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
@@ -119,12 +122,22 @@ func (f *rolloutWatched) followPath(parent context.Context, c *cli, path, id str
 		}
 		c.warnOfEmptySteps(p)
 		c.warnOfUnreached(ctx, p)
-		return rolloutVerdict(p)
+		sayErrors(p, say)
+		return c.rolloutVerdict(ctx, p)
 	})
 	if err == nil {
 		return f.finishPostponed(parent, c, id, view)
 	}
 	return f.detached(err, id)
+}
+
+// sayErrors prints the figures of a rollout that has succeeded, because it may have done so despite errors.
+func sayErrors(p api.Rollout, say func(string)) {
+	for _, step := range p.Steps {
+		if p.State == api.RolloutSucceeded && step.Errors != nil {
+			say(step.Service + ": " + explain.StepErrors(p, step))
+		}
+	}
 }
 
 // hasSuspectsInCanary reports whether the canary of a step is larger than the rollout has asked for.
@@ -173,13 +186,16 @@ func (c *cli) warnOfUnreached(ctx context.Context, p api.Rollout) {
 const unreachedShownMax = 3
 
 // rolloutVerdict reports whether a rollout has ended, and returns the error for the exit code.
-func rolloutVerdict(p api.Rollout) (bool, error) {
+func (c *cli) rolloutVerdict(ctx context.Context, p api.Rollout) (bool, error) {
 	switch p.State {
 	case api.RolloutSucceeded:
 		return true, nil
 	case api.RolloutFailed:
+		var why api.Why
+		about := withQuery("/v1/why", url.Values{"about": {fmt.Sprint("rollout/", p.ID)}})
+		_ = c.call(ctx, http.MethodGet, about, nil, &why) // without an answer, only its advice is missing
 		return true, advise(&exitError{exitFailed, fmt.Errorf("rollout %d failed: %s", p.ID, orDash(p.Why))},
-			"quiesce rollout show %d shows each instance", p.ID)
+			"%s", strings.TrimSpace(fmt.Sprintf("quiesce rollout show %d shows each instance. %s", p.ID, why.Next)))
 	case api.RolloutCancelled:
 		return true, &exitError{exitUndone, fmt.Errorf("rollout %d was cancelled: %s", p.ID, orDash(p.Why))}
 	}

@@ -18,7 +18,7 @@ type Notice struct {
 	Kind           Kind           `json:"kind"`
 	State          State          `json:"state"`
 	Mapping        string         `json:"mapping"`
-	Service        string         `json:"service,omitempty"` // only with CrashLoop and Outage
+	Service        string         `json:"service,omitempty"` // only with CrashLoop, Outage and Rollout
 	Source         string         `json:"source,omitempty"`  // only with Blocker
 	Cluster        string         `json:"cluster"`
 	Node           string         `json:"node"` // that sends the notice
@@ -29,6 +29,7 @@ type Notice struct {
 	Reason         string         `json:"reason,omitempty"`  // why the cache is not in step, as in api.Cache
 	Cause          string         `json:"cause,omitempty"`
 	Reconciliation uint64         `json:"reconciliation,omitempty"`
+	Rollout        uint64         `json:"rollout,omitempty"`
 	Pending        int            `json:"pending,omitempty"`
 	Text           string         `json:"text,omitempty"` // the same as a sentence
 
@@ -99,6 +100,10 @@ func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice 
 		}
 		return true
 	})
+	for service, p := range s.FailedRollouts(now) {
+		why := s.WhyRollout(p)
+		found[subject{Rollout, service}] = Notice{Kind: Rollout, State: Firing, Service: service, Rollout: p.ID, why: api.Why{Text: why.Text, Next: why.Next}}
+	}
 	return found
 }
 
@@ -156,7 +161,7 @@ func since(now, then uint64) uint64 { return now - min(then, now) }
 
 // grew reports whether a condition is worse than in its last notice.
 func grew(told, now Notice) bool {
-	changed := now.Reconciliation != told.Reconciliation || now.Reason != told.Reason
+	changed := now.Reconciliation != told.Reconciliation || now.Rollout != told.Rollout || now.Reason != told.Reason
 	spread := !told.covers(now.Mapping) || slices.ContainsFunc(now.others, func(name string) bool { return !told.covers(name) })
 	return changed || spread || now.Count > told.Count || (now.Kind == Lag && now.LagMs > 2*told.LagMs)
 }

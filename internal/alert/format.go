@@ -49,7 +49,7 @@ type postableAlert struct {
 
 var alertNames = map[Kind]string{DeadLetter: "QuiesceDeadLetter", Lag: "QuiesceLag", Need: "QuiesceNeedsReconciliation",
 	Divergence: "QuiesceDivergence", AwaitingApproval: "QuiesceAwaitingApproval", Cache: "QuiesceCache",
-	CrashLoop: "QuiesceCrashLoop", Outage: "QuiesceServiceOutage", Blocker: "QuiesceBlockingTransaction"}
+	CrashLoop: "QuiesceCrashLoop", Outage: "QuiesceServiceOutage", Rollout: "QuiesceRolloutFailed", Blocker: "QuiesceBlockingTransaction"}
 
 // clockSkewMax is how far the leader's clock may be ahead of Alertmanager's.
 const clockSkewMax = 5 * time.Second
@@ -75,14 +75,16 @@ func alertOf(n Notice, valid time.Duration) postableAlert {
 func (n Notice) sentence() string {
 	var what, next string
 	switch n.Kind {
-	case CrashLoop, Outage, Blocker:
-		if n.State == Resolved {
+	case CrashLoop, Outage, Rollout, Blocker:
+		switch {
+		case n.State == Resolved:
 			return "Resolved: " + n.why.Text
-		}
-		if n.why.Next != "" {
+		case n.why.Next == "":
+			return n.why.Text + " See: quiesce why " + n.Service
+		case n.Kind == Blocker:
 			return n.why.Text + " See `quiesce transaction ls`. Next: " + n.why.Next
 		}
-		return n.why.Text + " See: quiesce why " + n.Service
+		return n.why.Text + " " + n.why.Next
 	case DeadLetter:
 		what, next = fmt.Sprintf("has dead letters (%d)", n.Count), "quiesce outbox dead ls"
 	case Lag:

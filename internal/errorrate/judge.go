@@ -2,19 +2,26 @@ package errorrate
 
 import "math"
 
-// Totals cannot judge a release, because a good instance may fail everything for a second or two, as with cold pools or a long garbage
-// collection. So the judge weighs each second by itself, and asks whether the errors last.
+// The judge compares each route by itself, because a new instance may get another mix of requests than the others. It also compares their
+// sum, in which a few errors on each of many quiet routes show sooner.
 //
-// For each second it computes how much better a bad release explains the new instance's errors than a good one does, as the logarithm of
-// a likelihood ratio. It adds these weights up, and begins again whenever the sum falls to zero, which statisticians call a CUSUM test.
-// One second can add only a limited weight, however many requests it has.
+// Totals over time cannot judge a route, because a good instance may fail everything for a second or two, as with cold pools or a long
+// garbage collection. So for each second the judge computes how much better a bad release explains the errors than a good one does, as the
+// logarithm of a likelihood ratio. It adds these weights up, and begins again whenever the sum falls to zero, which statisticians call a
+// CUSUM test. One second can add only a limited weight, however many requests it has.
 //
 // For example, the former release has no errors. A second with 3 errors in 10 requests then adds the limit of 2, a second with 1 error
-// adds 0.8, and one without errors takes 1.3 away. The verdict needs a sum above 12, and so at least seven seconds.
+// adds 0.8, and one without errors takes 1.3 away. So two bad seconds raise a doubt. During the first half minute, the sum stays so far
+// below a verdict that it takes three more.
 const (
 	secondWeightMax = 2
-	verdictSeconds  = 7
-	verdictWeight   = (verdictSeconds - 1) * secondWeightMax
+	doubtWeight     = 2.5
+	earlyWeightMax  = 7.5
+	verdictWeight   = 12
+	patienceSeconds = 30
+
+	// A route has recovered when it has answered without an error in so many seconds, or has had no error at all for so long.
+	cleanSeconds, quietSeconds = 5, 20
 
 	// A good release may have a quarter more errors than the former one, and in any case 2 %.
 	toleratedFactor = 1.25
@@ -26,117 +33,192 @@ const (
 	// The seconds of two instances do not begin at the same moment, so the neighbouring seconds count as the same time.
 	skewSeconds = 1
 
-	// Beside a scanner, an instance serves at least this share of the requests that an outdated one gets.
-	restShareMin = 1.0 / 3
-
 	// A longer past would let an outage that is over excuse the next release.
 	recentSeconds, usualSeconds = 6, 30
+
+	// Some requests take the place of others, and do not come on top of them, if the others have shrunk below this share.
+	restShareMin = 1.0 / 3
+
+	// An instance has been judged when so many of its requests could be compared.
+	comparedRequestsMin = 5
+)
+
+// Requests whose callers never give up are no errors. So a route is also in doubt while it answers nothing, and some of its requests have
+// waited far longer than any of the former release. The verdict comes just before the many callers leave that wait for 30 s.
+const (
+	stallRequestsMin = 3
+	stallFactor      = 2
+	stallDoubtMs     = 3_000
+	stallVerdictMs   = 28_000
 )
 
 // Evidence has the counts from which one new instance is judged.
 type Evidence struct {
-	New Series
+	Since, Now int64 // the seconds in which it has served
+	New        Routes
+	Former     *Baseline
 
-	// OneConnection has the part of New that a single connection has caused while it got far more errors than the others.
-	OneConnection Series
-
-	// Former has the sum of some instances that still run the former release.
-	Former          Series
-	FormerInstances int
-
-	// Stopped has the last minutes of instances that the rollout has stopped. One of them may have had more errors than the others all
-	// along, because of its host or of a client, and a new instance may have taken those over.
-	Stopped []Series
-
-	// Predecessor has the last minutes of the former instance of a service that has only one. It is zero for any other service.
-	Predecessor Series
+	// IsUrgent means that the rollout cannot wait, so that seven seconds of errors are enough for a verdict.
+	IsUrgent bool
 }
 
 // Verdict is the result of [Judge].
 type Verdict struct {
-	IsJudged bool // enough seconds could be compared
-	IsWorse  bool
+	IsJudged  bool // enough requests could be compared
+	IsInDoubt bool
+	IsWorse   bool // it implies IsInDoubt
 
-	// New and Former are set with IsWorse. They have the counts of the time in which the new instance was worse.
-	New, Former Count
+	// The other fields describe a doubt.
+	Route       string // "" for all requests
+	New, Former Count  // of the time in which the new instance was worse
+	StalledMs   uint64 // if the requests of New have not failed, but the oldest has waited for so long
 }
 
-// Judge reports whether a new instance fails clearly more of its requests than the former release.
-func Judge(e Evidence) (v Verdict) {
-	inheritedRate := e.inheritedRate()
-	past := e.Predecessor.total()
-	lastRate := e.Predecessor.between(e.Predecessor.Last-recentSeconds, e.Predecessor.Last).rate()
+// outranks reports whether a verdict says more than another one.
+func (v Verdict) outranks(other Verdict) bool {
+	if v.IsWorse != other.IsWorse {
+		return v.IsWorse
+	}
+	return v.New.Errors > other.New.Errors || (v.New.Errors == other.New.Errors && v.Route < other.Route)
+}
 
-	weight, compared, worseSince := 0.0, 0, e.New.first()
-	for second := e.New.first(); second <= e.New.Last; second++ {
-		count := e.withoutScanner(second)
-		formerSince := func(seconds int64) Count { return e.Former.between(second-seconds, second+skewSeconds).plus(past) }
-		present := formerSince(skewSeconds)
-		if count.Requests == 0 || present.Requests == 0 {
+// Judge reports whether a new instance fails clearly more requests than the former release, on some route or in all.
+func Judge(e Evidence) (worst Verdict) {
+	consider := func(v Verdict) {
+		if v.IsInDoubt && v.outranks(worst) {
+			worst = v
+		}
+	}
+
+	var known, unknown Series
+	var expectedErrors float64 // of the former release, if it got the same mix of requests
+	for name, route := range e.New {
+		former, own := e.Former.routes[name], route.All.since(e.Since)
+		if former != nil {
+			consider(judgeStall(name, route, former))
+		}
+		if !former.isKnown() {
+			if !route.IsBackground {
+				unknown.addAll(own)
+			}
 			continue
 		}
 
-		compared++
+		own = withoutScanner(own, route.OneConnection, former)
+		consider(e.judgeErrors(name, own, former, 0))
+		if !route.IsBackground {
+			known.addAll(own)
+			expectedErrors += float64(own.total().Requests) * former.between(e.Now-usualSeconds, e.Now).rate()
+		}
+	}
+
+	if e.hasRenamedRoutes(unknown) {
+		known.addAll(unknown)
+	}
+	requests := known.total().Requests
+	if sum := e.judgeErrors("", known, &e.Former.sum, expectedErrors/float64(max(1, requests))); sum.IsWorse != worst.IsWorse || !worst.IsInDoubt {
+		consider(sum) // otherwise the route says more
+	}
+
+	worst.IsJudged = worst.IsInDoubt || requests >= comparedRequestsMin
+	return worst
+}
+
+// hasRenamedRoutes reports whether the requests to routes that the former release lacks take the place of others, as after a change of
+// the router. Otherwise they come on top, as from a bot, and nothing tells how the former release would answer them.
+func (e Evidence) hasRenamedRoutes(unknown Series) bool {
+	const missedMin = 10 // a quiet route may lack fewer requests by chance
+	var missed float64
+	for name, former := range e.Former.routes {
+		if e.New[name] != nil || former.isBackground {
+			continue
+		}
+		if requests, _ := former.perSecond(e.Now); requests*float64(e.Now-e.Since) >= missedMin {
+			missed += requests * float64(e.Now-e.Since)
+		}
+	}
+	return missed > restShareMin*float64(unknown.total().Requests)
+}
+
+// withoutScanner leaves out one connection with errors if it comes on top of the route's usual traffic, as a scanner or a broken client
+// does. If little is left without it, it is a proxy that brings the usual traffic.
+func withoutScanner(own, oneConnection Series, former *usual) Series {
+	if oneConnection.since(own.first()).total().Requests == 0 {
+		return own
+	}
+
+	rest := Series{Last: own.Last}
+	for second := own.first(); second <= own.Last; second++ {
+		from := max(own.first(), second-recentSeconds)
+		others := own.between(from, second).minus(oneConnection.between(from, second))
+		usualRequests, _ := former.perSecond(second)
+
+		count := own.between(second, second)
+		if float64(others.Requests-others.Errors)/float64(second-from+1) >= restShareMin*usualRequests {
+			count = count.minus(oneConnection.between(second, second))
+		}
+		rest.Counts = append(rest.Counts, count)
+	}
+	return rest
+}
+
+// judgeErrors weighs the seconds of one route. The former release has at least the given share of errors.
+func (e Evidence) judgeErrors(route string, own Series, former *usual, formerRateMin float64) Verdict {
+	if own.since(e.Now-quietSeconds).total().Errors == 0 {
+		return Verdict{}
+	}
+	from := max(e.Since, e.Now-usualSeconds)
+	ownRequests := float64(own.since(from).total().Requests) / float64(max(1, e.Now-from))
+
+	var weight float64
+	var worseSince, clean int64
+	for i, count := range own.Counts {
+		second := own.first() + int64(i)
+		isHarmless := weight == 0 && count.Errors == 0
+		if count.Requests == 0 || isHarmless {
+			continue
+		}
+		formerRate, isComparable := former.rateAt(second, ownRequests)
+		if !isComparable {
+			continue
+		}
+
 		if weight == 0 {
 			worseSince = second
 		}
+		weight = max(0, weight+min(secondWeightMax, weigh(count, max(formerRate, formerRateMin))))
+		if second-worseSince < patienceSeconds && !e.IsUrgent {
+			weight = min(weight, earlyWeightMax)
+		}
 
-		// When a shared server fails, the former release has more errors than usual too. The present second shows that soonest, and the
-		// recent ones show it for few requests.
-		formerRate := max(lastRate, present.rate(), formerSince(recentSeconds).rate(), formerSince(usualSeconds).likelyRate())
-
-		weight = max(0, weight+min(secondWeightMax, weigh(count, formerRate+inheritedRate)))
-		if weight > verdictWeight {
-			return e.condemn(worseSince, second)
+		if clean++; count.Errors > 0 {
+			clean = 0
+		}
+		if clean >= cleanSeconds {
+			weight = 0
 		}
 	}
-	return Verdict{IsJudged: compared >= verdictSeconds}
+
+	if weight < doubtWeight {
+		return Verdict{}
+	}
+	return Verdict{IsInDoubt: true, IsWorse: weight > verdictWeight, Route: route,
+		New: own.since(worseSince).total(), Former: former.between(worseSince, e.Now)}
 }
 
-// withoutScanner returns the new instance's count of a second. One connection with errors is a scanner or a broken client if it comes on
-// top of the usual traffic, and is then left out. If little is left without it, it is a proxy that brings the usual traffic.
-func (e Evidence) withoutScanner(second int64) Count {
-	count, one := e.New.between(second, second), e.OneConnection.between(second, second)
-	if one.Requests == 0 {
-		return count
+func judgeStall(name string, route *Route, former *usual) Verdict {
+	if route.Waiting < stallRequestsMin || route.WaitingMs < max(stallDoubtMs, stallFactor*former.slowestMs) {
+		return Verdict{}
 	}
-
-	usual := e.Former.averageRequests(second-recentSeconds, second)/float64(max(1, e.FormerInstances)) +
-		e.Predecessor.averageRequests(e.Predecessor.first(), e.Predecessor.Last)
-
-	from := max(e.New.first(), second-recentSeconds)
-	rest := e.New.between(from, second).minus(e.OneConnection.between(from, second))
-	if float64(rest.Requests-rest.Errors)/float64(second-from+1) < restShareMin*usual {
-		return count
-	}
-	return count.minus(one)
-}
-
-// inheritedRate returns how much more of its requests the worst stopped instance has failed than the others at that time.
-func (e Evidence) inheritedRate() (rate float64) {
-	ownRequests := e.New.averageRequests(e.New.first(), e.New.Last)
-	for _, stopped := range e.Stopped {
-		others := e.Former.between(stopped.first(), stopped.Last)
-		excess := stopped.total().rate() - others.rate()
-
-		// An instance that has answered only a few probes cannot pass on more errors than that.
-		theirRequests := stopped.averageRequests(stopped.first(), stopped.Last)
-		rate = max(rate, excess*min(1, max(1, theirRequests)/max(1, ownRequests)))
-	}
-	return rate
+	waiting := uint64(route.Waiting)
+	return Verdict{IsInDoubt: true, IsWorse: route.WaitingMs >= max(stallVerdictMs, 2*stallFactor*former.slowestMs), Route: name,
+		New: Count{Requests: waiting, Errors: waiting}, StalledMs: route.WaitingMs}
 }
 
 // weigh returns the logarithm of how much likelier a count is with a bad release than with a good one.
 func weigh(c Count, formerRate float64) float64 {
-	good := max(toleratedRate, toleratedFactor*formerRate)
-	if good >= 1 { // no release can be clearly worse
-		return 0
-	}
-
+	// If no release can be clearly worse, errors add nothing, and successes still take weight away.
+	good := min(1, max(toleratedRate, toleratedFactor*formerRate))
 	bad := good + badShare*(1-good)
 	return float64(c.Errors)*math.Log(bad/good) + float64(c.Requests-c.Errors)*math.Log(1-badShare)
-}
-
-func (e Evidence) condemn(from, to int64) Verdict {
-	return Verdict{IsJudged: true, IsWorse: true, New: e.New.between(from, to), Former: e.Former.between(from, to).plus(e.Predecessor.total())}
 }

@@ -1,6 +1,8 @@
 package errorrate
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"testing"
 )
@@ -13,55 +15,107 @@ func seconds(n int, requests, errors uint64) []Count {
 // until100 returns a series that ends in the second 100.
 func until100(parts ...[]Count) Series { return Series{Last: 100, Counts: slices.Concat(parts...)} }
 
+// home returns an instance with a single route.
+func home(parts ...[]Count) Routes { return Routes{"GET /": {All: until100(parts...), SlowestMs: 10}} }
+
+// totals returns an instance that reports no routes.
+func totals(s Series) Routes { return Routes{"": {All: s}} }
+
+func with(routes Routes, name string, route Route) Routes {
+	routes = maps.Clone(routes)
+	routes[name] = &route
+	return routes
+}
+
+func two(routes Routes) *Baseline { return NewBaseline([]Routes{routes, routes}, nil) }
+
+// spread returns ten routes with a request each second. If fails is set, each fails one in ten, at other times than the others.
+func spread(n int, fails bool) Routes {
+	routes := Routes{}
+	for i := range 10 {
+		route := &Route{All: until100(seconds(n, 1, 0))}
+		for second := i; fails && second < n; second += 10 {
+			route.All.Counts[second].Errors = 1
+		}
+		routes[fmt.Sprint("GET /", i)] = route
+	}
+	return routes
+}
+
 func TestJudge_TellsABadReleaseFromItsHarmlessTwins(t *testing.T) {
-	const goesOn, fails, notJudged = "goes on", "fails", "is not judged"
-	healthy := until100(seconds(60, 20, 0))
-	earlier := func(errors uint64) Series { return Series{Last: 70, Counts: seconds(10, 100, errors)} }
+	const goesOn, waits, fails, notJudged = "goes on", "waits", "fails", "is not judged"
+	good, fresh := home(seconds(100, 10, 0)), home(seconds(40, 10, 0))
+	healthy := two(good)
+	earlier := func(errors uint64) Routes {
+		return Routes{"GET /": {All: Series{Last: 60, Counts: seconds(30, 10, errors)}}}
+	}
+	afterStopping := func(serving, stopped Routes) *Baseline {
+		return NewBaseline([]Routes{serving, serving}, []Routes{stopped})
+	}
+	broken, quiet := Route{All: until100(seconds(40, 1, 1))}, Route{All: until100(seconds(100, 1, 0))}
+	stalled := func(ms uint64) Routes { return Routes{"GET /": {Waiting: 30, WaitingMs: ms}} }
+	hanging := Route{All: Series{Last: 60, Counts: seconds(60, 10, 0)}, Waiting: 400, SlowestMs: 40_000}
 
 	for _, c := range []struct {
-		name string
-		Evidence
-		want string
+		name   string
+		own    Routes
+		former *Baseline
+		want   string
 	}{
-		{"the release is as good as the former one", Evidence{New: until100(seconds(9, 10, 0)), Former: healthy}, goesOn},
-		{"it fails all requests", Evidence{New: until100(seconds(7, 10, 10)), Former: healthy}, fails},
-		{"it fails all of one request a second", Evidence{New: until100(seconds(8, 1, 1)), Former: until100(seconds(60, 2, 0))}, fails},
-		{"it fails three of ten", Evidence{New: until100(seconds(7, 10, 3)), Former: healthy}, fails},
-		{"it fails a tenth of heavy traffic", Evidence{New: until100(seconds(7, 500, 50)), Former: until100(seconds(60, 1000, 0))}, fails},
-		{"it begins to fail after a minute", Evidence{New: until100(seconds(50, 10, 0), seconds(7, 10, 5)), Former: healthy}, fails},
-		{"it fails everything for six seconds", Evidence{New: until100(seconds(6, 1000, 1000), seconds(3, 1000, 0)), Former: healthy}, goesOn},
-		{"it has cold pools", Evidence{New: until100(seconds(2, 10, 8), seconds(7, 10, 0)), Former: healthy}, goesOn},
-		{"it fails 1 % of heavy traffic", Evidence{New: until100(seconds(60, 1000, 10)), Former: healthy}, goesOn},
-		{"all instances always fail 3 %", Evidence{New: until100(seconds(60, 100, 3)), Former: until100(seconds(60, 200, 6))}, goesOn},
-		{"it fails a third where 3 % are usual", Evidence{New: until100(seconds(8, 30, 10)), Former: until100(seconds(60, 100, 3))}, fails},
-		{"the database goes down", Evidence{New: until100(seconds(30, 10, 10)), Former: until100(seconds(90, 20, 0), seconds(29, 20, 20))}, goesOn},
-		{"the database fails a third", Evidence{New: until100(seconds(30, 9, 3)), Former: until100(seconds(90, 18, 0), seconds(30, 18, 6))}, goesOn},
-		{"the database hangs for the others", Evidence{New: until100(seconds(30, 10, 10)), Former: Series{Last: 70, Counts: seconds(60, 20, 0)}}, notJudged},
-		{"no outdated instance is left", Evidence{New: until100(seconds(30, 10, 10)), Stopped: []Series{earlier(0)}}, notJudged},
-		{"it is a hotfix", Evidence{New: until100(seconds(30, 10, 3)), Former: until100(seconds(60, 20, 18))}, goesOn},
-		{"its host has failed half before", Evidence{New: until100(seconds(30, 10, 5)), Former: healthy, Stopped: []Series{earlier(50)}}, goesOn},
-		{"a stopped instance has failed only its probes", Evidence{New: until100(seconds(9, 10, 10)), Former: healthy,
-			Stopped: []Series{{Last: 90, Counts: seconds(30, 1, 1)}}}, fails},
-		{"it follows an outage that is over", Evidence{New: until100(seconds(25, 10, 10)), Stopped: []Series{earlier(100)},
-			Former: until100(seconds(60, 20, 20), seconds(30, 20, 0))}, fails},
-		{"a scanner calls it", Evidence{New: until100(seconds(30, 30, 20)), OneConnection: until100(seconds(29, 20, 20)), Former: healthy, FormerInstances: 2}, goesOn},
-		{"it fails what a proxy sends, and answers pings", Evidence{New: until100(seconds(7, 10, 8)), OneConnection: until100(seconds(6, 8, 8)),
-			Former: healthy, FormerInstances: 2}, fails},
-		{"a scanner calls the only instance", Evidence{New: until100(seconds(30, 120, 20)), OneConnection: until100(seconds(30, 20, 20)),
-			Predecessor: earlier(0)}, goesOn},
-		{"there is hardly any traffic", Evidence{New: until100(seconds(1, 1, 1), seconds(8, 0, 0), seconds(1, 1, 1)), Former: healthy}, notJudged},
-		{"the others report no counts", Evidence{New: until100(seconds(30, 10, 10))}, notJudged},
-		{"it reports no counts", Evidence{Former: healthy}, notJudged},
-		{"the only instance is worse", Evidence{New: until100(seconds(7, 10, 3)), Predecessor: earlier(0)}, fails},
-		{"the only instance is as before", Evidence{New: until100(seconds(30, 10, 3)), Predecessor: earlier(30)}, goesOn},
-		{"the only instance begins in an outage", Evidence{New: until100(seconds(30, 10, 10)),
-			Predecessor: Series{Last: 70, Counts: slices.Concat(seconds(50, 10, 0), seconds(10, 10, 10))}}, goesOn},
-		{"a new leader knows no predecessor", Evidence{New: until100(seconds(30, 10, 10))}, notJudged},
+		{"the release is as good as the former one", fresh, healthy, goesOn},
+		{"it has failed everything for two seconds", home(seconds(2, 10, 10)), healthy, waits},
+		{"it has failed everything for 29 seconds", home(seconds(29, 1000, 1000)), healthy, waits},
+		{"it fails everything", home(seconds(33, 10, 10)), healthy, fails},
+		{"it fails all of one request a second", home(seconds(33, 1, 1)), two(home(seconds(100, 1, 0))), fails},
+		{"it fails a tenth", home(seconds(33, 50, 5)), healthy, fails},
+		{"it fails a tenth, on ten quiet routes", spread(45, true), two(spread(100, false)), fails},
+		{"a quiet route always fails", with(home(seconds(40, 100, 0)), "POST /pay", broken), two(with(good, "POST /pay", quiet)), fails},
+		{"it begins to fail after a minute", home(seconds(60, 10, 0), seconds(33, 10, 5)), healthy, fails},
+		{"it has recovered", home(seconds(25, 1, 1), seconds(5, 1, 0)), healthy, goesOn},
+		{"it has recovered, and fails once more", home(seconds(25, 1, 1), seconds(9, 1, 0), seconds(1, 1, 1)), healthy, goesOn},
+		{"nobody has asked since its warm-up", home(seconds(10, 1, 1), seconds(25, 0, 0)), healthy, goesOn},
+		{"it fails 1 % of heavy traffic", home(seconds(60, 1000, 10)), healthy, goesOn},
+		{"all instances always fail 3 %", home(seconds(60, 100, 3)), two(home(seconds(100, 100, 3))), goesOn},
+		{"it fails a third where 3 % are usual", home(seconds(33, 30, 10)), two(home(seconds(100, 33, 1))), fails},
+		{"the database goes down", home(seconds(40, 10, 10)), two(home(seconds(61, 10, 0), seconds(39, 10, 10))), goesOn},
+		{"the database hangs for the others", home(seconds(40, 10, 10)), two(Routes{"GET /": &hanging}), goesOn},
+		{"it hangs for others that report no routes", totals(until100(seconds(40, 10, 10))), two(totals(hanging.All)), goesOn},
+		{"no outdated instance is left", home(seconds(40, 10, 10)), NewBaseline(nil, []Routes{earlier(0)}), notJudged},
+		{"it is a hotfix", home(seconds(40, 10, 3)), two(home(seconds(100, 10, 9))), goesOn},
+		{"it has so far answered only what fails at once", home(seconds(40, 1, 1)), two(home(seconds(100, 20, 1))), goesOn},
+		{"its host has failed half before", home(seconds(40, 10, 5)), afterStopping(good, earlier(5)), goesOn},
+		{"a stopped instance has failed only its probes", home(seconds(33, 10, 10)), afterStopping(good, home(seconds(30, 1, 1))), fails},
+		{"it follows an outage that is over", home(seconds(38, 10, 10)), afterStopping(home(seconds(60, 10, 10), seconds(40, 10, 0)), earlier(10)), fails},
+		{"only it is asked for a broken route", with(fresh, "GET /old", Route{All: until100(seconds(40, 9, 9))}), healthy, goesOn},
+		{"it is asked more often for a route that is broken everywhere", with(fresh, "GET /old", Route{All: until100(seconds(40, 30, 30))}),
+			two(with(good, "GET /old", Route{All: until100(seconds(100, 1, 1))})), goesOn},
+		{"a renamed route fails", with(fresh, "POST /pay/{order}", broken), two(with(good, "POST /pay/{id}", quiet)), fails},
+		{"the former release has answered only 404", home(seconds(40, 10, 10)), two(Routes{}), notJudged},
+		{"a scanner calls it", Routes{"GET /": {All: until100(seconds(40, 30, 20)), OneConnection: until100(seconds(39, 20, 20))}}, healthy, goesOn},
+		{"it fails what a proxy sends, and answers pings", Routes{"GET /": {All: until100(seconds(40, 10, 8)), OneConnection: until100(seconds(39, 8, 8))}}, healthy, fails},
+		{"it has answered nothing for a moment", stalled(2_000), healthy, notJudged},
+		{"it has answered nothing for some seconds", stalled(4_000), healthy, waits},
+		{"it answers nothing", stalled(30_000), healthy, fails},
+		{"one download is slow", Routes{"GET /": {Waiting: 1, WaitingMs: 90_000}}, healthy, notJudged},
+		{"its long polls are still running", stalled(50_000), two(Routes{"GET /": {All: quiet.All, SlowestMs: 55_000}}), notJudged},
+		{"the database hangs for all", stalled(40_000), two(Routes{"GET /": &hanging}), notJudged},
+		{"the only instance is worse", home(seconds(33, 10, 3)), BaselineOfPredecessor(earlier(0)), fails},
+		{"the only instance is as before", home(seconds(40, 10, 3)), BaselineOfPredecessor(earlier(3)), goesOn},
+		{"the only instance begins in an outage", home(seconds(40, 10, 10)), BaselineOfPredecessor(home(seconds(50, 10, 0), seconds(10, 10, 10))), goesOn},
+		{"the others report no counts", home(seconds(40, 10, 10)), NewBaseline(nil, nil), notJudged},
+		{"it reports no counts", nil, healthy, notJudged},
 	} {
+		since := int64(100)
+		for _, route := range c.own {
+			since = min(since, max(1, route.All.first()))
+		}
+
 		got := notJudged
-		switch v := Judge(c.Evidence); {
+		switch v := Judge(Evidence{Since: since, Now: 101, New: c.own, Former: c.former}); {
 		case v.IsWorse:
 			got = fails
+		case v.IsInDoubt:
+			got = waits
 		case v.IsJudged:
 			got = goesOn
 		}
@@ -71,11 +125,32 @@ func TestJudge_TellsABadReleaseFromItsHarmlessTwins(t *testing.T) {
 	}
 }
 
-func TestJudge_NamesTheRequestsOfTheSameSeconds(t *testing.T) {
-	v := Judge(Evidence{New: until100(seconds(20, 10, 0), seconds(9, 10, 4)), Former: until100(seconds(60, 25, 0))})
-	if want := (Verdict{IsJudged: true, IsWorse: true, New: Count{70, 28}, Former: Count{175, 0}}); v != want {
+func TestJudge_NamesTheRouteAndTheRequestsOfTheSameSeconds(t *testing.T) {
+	own := with(home(seconds(20, 10, 0), seconds(35, 10, 4)), "GET /ping", Route{All: until100(seconds(55, 1, 0))})
+	v := Judge(Evidence{Since: 46, Now: 101, New: own, Former: two(with(home(seconds(100, 10, 0)), "GET /ping", Route{All: until100(seconds(100, 1, 0))}))})
+	if want := (Verdict{IsJudged: true, IsInDoubt: true, IsWorse: true, Route: "GET /", New: Count{350, 140}, Former: Count{700, 0}}); v != want {
 		t.Errorf("the verdict is %+v, want %+v", v, want)
 	}
+}
+
+func BenchmarkJudge_FiftyFailingRoutes(b *testing.B) {
+	own, former := Routes{}, Routes{}
+	for i := range 50 {
+		own[fmt.Sprint(i)], former[fmt.Sprint(i)] = &Route{All: until100(seconds(30, 10, 10))}, &Route{All: until100(seconds(100, 10, 0))}
+	}
+	sixteen := slices.Repeat([]Routes{former}, 16)
+
+	b.Run("each second", func(b *testing.B) {
+		for b.Loop() {
+			NewBaseline(sixteen, sixteen)
+		}
+	})
+	b.Run("each report", func(b *testing.B) {
+		e := Evidence{Since: 71, Now: 101, New: own, Former: NewBaseline(sixteen, sixteen)}
+		for b.Loop() {
+			Judge(e)
+		}
+	})
 }
 
 func TestOutage_NeedsAMinuteInWhichMostRequestsFail(t *testing.T) {
@@ -104,7 +179,7 @@ func TestOutage_NeedsAMinuteInWhichMostRequestsFail(t *testing.T) {
 func TestSeries_KeepsTheLastTwoMinutesInAnyOrder(t *testing.T) {
 	var s Series
 	for _, second := range []int64{200, 198, 290, 330, 100, 215} {
-		s.add(second, Count{Requests: uint64(second)})
+		s.addAll(Series{Last: second, Counts: []Count{{Requests: uint64(second)}}})
 	}
 	if got, want := s.total().Requests, uint64(215+290+330); got != want || len(s.Counts) != 120 {
 		t.Errorf("%d seconds have %d requests, want 120 with %d", len(s.Counts), got, want)

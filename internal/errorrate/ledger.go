@@ -2,6 +2,7 @@ package errorrate
 
 import (
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -13,8 +14,9 @@ const (
 	reportWithinMs          = 20_000
 	reportInRolloutWithinMs = 1_000
 
-	// delaySecondsMax is how late a report may seem before the ledger concludes that the instance's clock has stood still.
-	delaySecondsMax = 10
+	// A doubt ends soon after the last report that has raised it. It holds a rollout for at most a minute, because many routes or
+	// instances can keep raising new ones.
+	doubtSeconds, holdSecondsMax = 3, 60
 
 	sweepEverySeconds = 60
 )
@@ -25,32 +27,45 @@ type Ledger struct {
 	mu        sync.Mutex
 	instances map[string]*instance // by id
 	services  map[string]*Series
-	steps     map[step]*Figures
+	steps     map[stepKey]*step
 	sweptAt   int64
 }
 
-type instance struct {
-	all, oneConnection Series
-
-	reported int64 // the last second that it has reported, by its own clock
-	offset   int64 // from its clock to the cluster's
-}
-
-type step struct {
+type stepKey struct {
 	rollout uint64
 	service string
 }
 
-// Figures has the requests of a service during its step of a rollout.
-type Figures struct {
-	New, Former Count
-	isJudged    bool
+// step has what this node knows about one service in a rollout.
+type step struct {
+	Figures
+	isJudged bool
+
+	doubtSince, doubtEnd int64 // of the latest doubts about any of its instances; 0 if there were none
+
+	baselines  map[bool]*Baseline // by route, and by totals; shared by the new instances for one second
+	baselineAt int64
 }
+
+// Figures has the requests of a service during its step of a rollout.
+type Figures struct{ New, Former Count }
+
+// Action is what the leader should do to a rollout.
+type Action int
+
+// The actions. Hold also renews a hold.
+const (
+	Nothing Action = iota
+	Hold
+	Release
+	Fail
+)
 
 // Finding is the result of a report.
 type Finding struct {
-	Verdict
-	Rollout uint64 // that must fail, if the verdict says so
+	Verdict // about the instance that has reported
+	Rollout uint64
+	Action  Action
 }
 
 // ReportWithinMs returns how soon an instance of a service should send its next counts.
@@ -62,90 +77,105 @@ func ReportWithinMs(state *fsm.State, service string) uint64 {
 }
 
 // Note stores the report of an instance, whose lists must be equally long. If a rollout has started the instance, Note also judges it.
-func (l *Ledger) Note(state *fsm.State, nowMs uint64, v fsm.Instance, report api.RequestsBySecond) Finding {
+// The report may be nil.
+func (l *Ledger) Note(state *fsm.State, nowMs uint64, v fsm.Instance, report *api.RequestsBySecond) Finding {
+	if report == nil && !state.JudgesErrors(v.Service) {
+		return Finding{}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := int64(nowMs / 1000)
 	l.sweep(state, now)
-	added := l.store(now, v, report)
+
+	var added Series
+	if report != nil {
+		added = entry(&l.instances, v.ID).store(now, *report)
+		entry(&l.services, v.Service).addAll(added)
+	}
 
 	trial, isInRollout := state.TrialOf(v)
 	if !isInRollout {
 		return Finding{}
 	}
-	figures := entry(&l.steps, step{trial.Rollout, v.Service})
-	if !trial.IsNew {
-		figures.Former = figures.Former.plus(added)
-		return Finding{}
+	s := entry(&l.steps, stepKey{trial.Rollout, v.Service})
+	found := Finding{Rollout: trial.Rollout}
+	if trial.IsNew {
+		s.New = s.New.plus(added.total())
+		found.Verdict = l.judge(now, s, v.ID, trial)
+	} else {
+		s.Former = s.Former.plus(added.total())
 	}
 
-	evidence := l.evidence(v.ID, trial)
-	verdict := Judge(evidence)
-
-	figures.New = figures.New.plus(added)
-	figures.isJudged = figures.isJudged || verdict.IsJudged
-	if past := evidence.Predecessor.total(); past.Requests > 0 {
-		figures.Former = past
-	}
-	return Finding{Verdict: verdict, Rollout: trial.Rollout}
+	found.Action = s.decide(nowMs, found.Verdict, trial)
+	return found
 }
 
-func (l *Ledger) evidence(id string, trial fsm.Trial) Evidence {
-	own := l.instances[id]
-	e := Evidence{New: own.all.since(int64(trial.Since / 1000)), OneConnection: own.oneConnection, FormerInstances: len(trial.Former)}
-	if trial.IsAlone && len(trial.Stopped) > 0 {
-		e.Predecessor = l.seriesOf(trial.Stopped[0])
-		return e
+func (l *Ledger) judge(now int64, s *step, id string, trial fsm.Trial) Verdict {
+	serving, stopped := l.instancesOf(trial.Former), l.instancesOf(trial.Stopped)
+	hasPredecessor := trial.IsAlone && len(stopped) > 0
+	if hasPredecessor {
+		serving = stopped[:1]
+		s.Former = serving[0].total.All.total()
 	}
 
-	for _, id := range trial.Former {
-		e.Former.addAll(l.seriesOf(id))
+	// Routes are compared only if both releases report them. The totals mean the same in every program.
+	own := entry(&l.instances, id)
+	byRoute := trial.MayHold && own.routes != nil && slices.ContainsFunc(serving, func(other *instance) bool { return other.routes != nil })
+
+	if s.baselineAt != now {
+		s.baselines, s.baselineAt = map[bool]*Baseline{}, now
 	}
-	for _, id := range trial.Stopped {
-		e.Stopped = append(e.Stopped, l.seriesOf(id))
+	if s.baselines[byRoute] == nil && hasPredecessor {
+		s.baselines[byRoute] = BaselineOfPredecessor(serving[0].compared(byRoute))
+	} else if s.baselines[byRoute] == nil {
+		s.baselines[byRoute] = NewBaseline(comparedOf(serving, byRoute), comparedOf(stopped, byRoute))
 	}
-	return e
+
+	verdict := Judge(Evidence{Since: int64(trial.Since / 1000), Now: now, New: own.compared(byRoute), Former: s.baselines[byRoute], IsUrgent: !trial.MayHold})
+	s.isJudged = s.isJudged || verdict.IsJudged
+	return verdict
 }
 
-// store adds the seconds that an instance has not reported before, and returns their sum.
-func (l *Ledger) store(now int64, v fsm.Instance, report api.RequestsBySecond) (added Count) {
-	own, service := entry(&l.instances, v.ID), entry(&l.services, v.Service)
-
-	// The last second of a report has just ended. The report that has arrived soonest shows best when that was.
-	last := int64(report.Last)
-	offset := now - 1 - last
-	isFirst := len(own.all.Counts) == 0
-	if isFirst || offset < own.offset || offset > own.offset+delaySecondsMax {
-		own.offset = offset
+func (l *Ledger) instancesOf(ids []string) (all []*instance) {
+	for _, id := range ids {
+		all = append(all, entry(&l.instances, id))
 	}
+	return all
+}
 
-	for i := range report.Requests {
-		second := last - int64(len(report.Requests)-1-i)
-		if second <= own.reported && !isFirst {
-			continue
-		}
-
-		count := countAt(report.CountsBySecond, i)
-		own.all.add(second+own.offset, count)
-		service.add(second+own.offset, count)
-		added = added.plus(count)
-		if report.OneConnection != nil {
-			own.oneConnection.add(second+own.offset, countAt(*report.OneConnection, i))
+func comparedOf(instances []*instance, byRoute bool) (all []Routes) {
+	for _, one := range instances {
+		if routes := one.compared(byRoute); routes != nil {
+			all = append(all, routes)
 		}
 	}
-	own.reported = max(own.reported, last)
-	return added
+	return all
 }
 
-func countAt(counts api.CountsBySecond, i int) Count {
-	return Count{Requests: uint64(counts.Requests[i]), Errors: uint64(counts.Errors[i])}
-}
-
-func (l *Ledger) seriesOf(id string) Series {
-	if known := l.instances[id]; known != nil {
-		return known.all
+// decide returns what follows from the verdict about one instance, and from the recent ones about the others.
+func (s *step) decide(nowMs uint64, verdict Verdict, trial fsm.Trial) Action {
+	if verdict.IsWorse {
+		return Fail
 	}
-	return Series{}
+
+	now := int64(nowMs / 1000)
+	if verdict.IsInDoubt {
+		if now >= s.doubtEnd {
+			s.doubtSince = now
+		}
+		s.doubtEnd = now + doubtSeconds
+	}
+
+	shouldHold := trial.MayHold && now < min(s.doubtEnd, s.doubtSince+holdSecondsMax)
+	needsRenewal := trial.HeldUntil < nowMs+fsm.HoldMs/2
+	isOwnHold := trial.HeldUntil != 0 && s.doubtEnd != 0 // that of a former leader lasts until this one has had time to judge
+	switch {
+	case shouldHold && needsRenewal && verdict.IsInDoubt:
+		return Hold
+	case !shouldHold && isOwnHold:
+		return Release
+	}
+	return Nothing
 }
 
 // sweep forgets what the state has forgotten.
@@ -155,13 +185,17 @@ func (l *Ledger) sweep(state *fsm.State, now int64) {
 	}
 	l.sweptAt = now
 
-	maps.DeleteFunc(l.instances, func(id string, _ *instance) bool {
-		_, exists := state.Instance(id)
+	maps.DeleteFunc(l.instances, func(id string, own *instance) bool {
+		v, exists := state.Instance(id)
+		if !state.JudgesErrors(v.Service) {
+			own.routes = nil
+		}
 		return !exists
 	})
 	maps.DeleteFunc(l.services, func(_ string, s *Series) bool { return now-s.Last > api.CountedSecondsMax })
-	maps.DeleteFunc(l.steps, func(s step, _ *Figures) bool {
-		_, exists := state.Rollout(s.rollout)
+	maps.DeleteFunc(l.steps, func(key stepKey, s *step) bool {
+		s.baselines, s.baselineAt = nil, 0
+		_, exists := state.Rollout(key.rollout)
 		return !exists
 	})
 }
@@ -170,8 +204,8 @@ func (l *Ledger) sweep(state *fsm.State, now int64) {
 func (l *Ledger) Figures(rollout uint64, service string) (Figures, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if figures := l.steps[step{rollout, service}]; figures != nil {
-		return *figures, figures.isJudged
+	if s := l.steps[stepKey{rollout, service}]; s != nil {
+		return s.Figures, s.isJudged
 	}
 	return Figures{}, false
 }
@@ -192,9 +226,9 @@ func (l *Ledger) Outage(service string, nowMs uint64) *api.RequestCount {
 }
 
 // entry returns the value of a key, and first adds a zero one if there is none.
-func entry[K comparable, V any](in *map[K]*V, key K) *V {
+func entry[M ~map[K]*V, K comparable, V any](in *M, key K) *V {
 	if *in == nil {
-		*in = map[K]*V{}
+		*in = M{}
 	}
 	if (*in)[key] == nil {
 		(*in)[key] = new(V)

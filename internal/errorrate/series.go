@@ -1,6 +1,9 @@
 package errorrate
 
-import "github.com/quiescehq/quiesce/client/api"
+import (
+	"github.com/quiescehq/quiesce/client/api"
+	"slices"
+)
 
 // Series has the counts of consecutive seconds. The zero Series has none.
 type Series struct {
@@ -31,18 +34,24 @@ func (s Series) first() int64 { return s.Last - int64(len(s.Counts)) + 1 }
 
 // between returns the sum of the seconds from one to another, which are both included.
 func (s Series) between(from, to int64) (sum Count) {
-	for second := max(from, s.first()); second <= min(to, s.Last); second++ {
-		sum = sum.plus(s.Counts[second-s.first()])
+	first, end := max(0, from-s.first()), min(to, s.Last)-s.first()+1
+	if first >= end {
+		return sum
+	}
+	for _, c := range s.Counts[first:end] {
+		sum.Requests += c.Requests
+		sum.Errors += c.Errors
 	}
 	return sum
 }
 
 func (s Series) total() Count { return s.between(s.first(), s.Last) }
 
-// averageRequests returns the average requests in those seconds from one to another that the series has.
-func (s Series) averageRequests(from, to int64) float64 {
-	seconds := min(to, s.Last) - max(from, s.first()) + 1
-	return float64(s.between(from, to).Requests) / float64(max(1, seconds))
+// perSecond returns the average requests and errors in those seconds from one to another that the series has.
+func (s Series) perSecond(from, to int64) (requests, errors float64) {
+	seconds := float64(max(1, min(to, s.Last)-max(from, s.first())+1))
+	sum := s.between(from, to)
+	return float64(sum.Requests) / seconds, float64(sum.Errors) / seconds
 }
 
 // since returns the part of the series from some second on.
@@ -51,28 +60,27 @@ func (s Series) since(second int64) Series {
 	return s
 }
 
-// add adds a count to a second, and forgets the seconds that are too old.
-func (s *Series) add(second int64, c Count) {
-	if len(s.Counts) == 0 || second-s.Last >= api.CountedSecondsMax {
-		*s = Series{Last: second, Counts: []Count{c}}
+// addAll adds the counts of another series, and forgets the seconds that are too old.
+func (s *Series) addAll(other Series) {
+	if len(other.Counts) == 0 {
+		return
+	}
+	if len(s.Counts) == 0 || other.Last-s.Last >= api.CountedSecondsMax {
+		*s = Series{Last: other.Last, Counts: slices.Clone(other.Counts)}
 		return
 	}
 
-	for s.Last < second {
-		s.Last++
-		s.Counts = append(s.Counts[max(0, len(s.Counts)+1-api.CountedSecondsMax):], Count{})
+	if later := other.Last - s.Last; later > 0 {
+		s.Last, s.Counts = other.Last, append(s.Counts, make([]Count, later)...)
 	}
-	for second < s.first() && len(s.Counts) < api.CountedSecondsMax {
-		s.Counts = append([]Count{{}}, s.Counts...)
+	oldest := s.Last - api.CountedSecondsMax + 1
+	*s, other = s.since(oldest), other.since(oldest)
+	if earlier := s.first() - other.first(); earlier > 0 && len(other.Counts) > 0 {
+		s.Counts = append(make([]Count, earlier, earlier+int64(len(s.Counts))), s.Counts...)
 	}
 
-	if at := second - s.first(); at >= 0 {
-		s.Counts[at] = s.Counts[at].plus(c)
-	}
-}
-
-func (s *Series) addAll(other Series) {
+	at := other.first() - s.first()
 	for i, c := range other.Counts {
-		s.add(other.first()+int64(i), c)
+		s.Counts[at+int64(i)] = s.Counts[at+int64(i)].plus(c)
 	}
 }

@@ -1,7 +1,6 @@
 package page
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -165,8 +164,19 @@ func rollouts(r *reader) data {
 }
 
 // stateAfterRollout returns the state to show for an instance of a rollout that has ended early, and so waits for no instance.
-var stateAfterRollout = map[string]string{
-	api.TargetPending: "not_reached", api.TargetQueued: "asked_to_stop", api.TargetDraining: "asked_to_stop", api.TargetWaiting: "stopped",
+func stateAfterRollout(t api.RolloutTarget) string {
+	switch t.State {
+	case api.TargetPending:
+		return "not_reached"
+	case api.TargetQueued, api.TargetDraining:
+		return "asked_to_stop"
+	case api.TargetWaiting:
+		if t.Successor != "" {
+			return "replaced"
+		}
+		return "stopped"
+	}
+	return t.State
 }
 
 func rollout(r *reader) data {
@@ -180,7 +190,7 @@ func rollout(r *reader) data {
 		step.Targets = slices.DeleteFunc(step.Targets, func(t api.RolloutTarget) bool { return !strings.HasPrefix(t.Name, r.query.Get("prefix")) })
 		for j, t := range step.Targets {
 			if found.State == api.RolloutCancelled || found.State == api.RolloutFailed {
-				step.Targets[j].State = cmp.Or(stateAfterRollout[t.State], t.State)
+				step.Targets[j].State = stateAfterRollout(t)
 			}
 		}
 		found.Steps[i].Targets = step.Targets

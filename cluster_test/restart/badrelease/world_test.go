@@ -2,12 +2,14 @@ package badrelease
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -25,6 +27,8 @@ const (
 	exitFailed    = 77
 )
 
+var older = flag.String("programs", "", "play with the nodes and the SDK of this commit, to compare it with the present ones")
+
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // world has a cluster, and a service with its callers.
@@ -39,7 +43,19 @@ type world struct {
 
 // newWorld starts instances of the first release, whose variables are a line for a shell.
 func newWorld(t *testing.T, nodes harness.Options, instances int, release string) *world {
-	w := &world{T: t, cluster: harness.Start(t, nodes), dir: t.TempDir()}
+	if *older != "" {
+		nodes.Binary = harness.Build(t, harness.Checkout(t, *older), "cmd/node")
+	}
+	return newWorldOn(t, harness.Start(t, nodes), instances, release)
+}
+
+func newWorldOn(t *testing.T, cluster *harness.Cluster, instances int, release string) *world {
+	binary := harness.Build(t, "", program)
+	if *older != "" {
+		binary = harness.BuildAgainst(t, harness.Checkout(t, *older), program)
+	}
+
+	w := &world{T: t, cluster: cluster, dir: t.TempDir()}
 	w.shell = w.cluster.Shell()
 	w.shell.Must(t, fmt.Sprint("quiesce service set web --replicas ", instances))
 	w.install(release)
@@ -47,7 +63,7 @@ func newWorld(t *testing.T, nodes harness.Options, instances int, release string
 
 	for i := range instances {
 		w.addrs = append(w.addrs, harness.FreeAddr(t))
-		supervisor := w.shell.With("ADDR="+w.addrs[i], fmt.Sprint("QUIESCE_INSTANCE=w", i), "NEEDS="+w.dependency(), "PROGRAM="+harness.Build(t, "", program)).
+		supervisor := w.shell.With("ADDR="+w.addrs[i], fmt.Sprint("QUIESCE_INSTANCE=w", i), "NEEDS="+w.dependency(), "PROGRAM="+binary).
 			Start(t, `while true; do (set -a; . "$1"; exec "$PROGRAM") || true; done`, filepath.Join(w.dir, "release"))
 		t.Cleanup(func() { _ = syscall.Kill(-supervisor.PID(), syscall.SIGKILL) }) // the instance would outlive its loop
 
@@ -89,12 +105,31 @@ func (w *world) serve(perSecond float64) {
 
 // call sends requests over one connection until the test ends, while the instance is ready.
 func (w *world) call(addr, path string, perSecond float64, patience time.Duration) {
+	w.whileReady(addr, perSecond, patience, func(c *http.Client) { send(w.Context(), c, addr, path) })
+}
+
+// crowd sends requests to each instance, without waiting for the answers to earlier ones.
+func (w *world) crowd(path string, perSecond float64, patience time.Duration) {
+	for _, addr := range w.addrs {
+		w.whileReady(addr, perSecond, patience, func(c *http.Client) { w.callers.Go(func() { send(w.Context(), c, addr, path) }) })
+	}
+}
+
+// proxy sends requests to one instance, each over a connection of its own.
+func (w *world) proxy(addr, path string, perSecond float64) {
+	w.whileReady(addr, perSecond, time.Minute, func(c *http.Client) {
+		send(w.Context(), c, addr, path)
+		c.CloseIdleConnections()
+	})
+}
+
+func (w *world) whileReady(addr string, perSecond float64, patience time.Duration, request func(*http.Client)) {
 	var isReady atomic.Bool
 	probes, requests := &http.Client{Transport: &http.Transport{}}, &http.Client{Transport: &http.Transport{}, Timeout: patience}
-	w.every(250*time.Millisecond, func() { isReady.Store(get(w.Context(), probes, addr, "/readyz") == http.StatusOK) })
+	w.every(250*time.Millisecond, func() { isReady.Store(send(w.Context(), probes, addr, "/readyz") == http.StatusOK) })
 	w.every(time.Duration(float64(time.Second)/perSecond), func() {
 		if isReady.Load() {
-			get(w.Context(), requests, addr, path)
+			request(requests)
 		}
 	})
 }
@@ -112,8 +147,13 @@ func (w *world) every(interval time.Duration, work func()) {
 	})
 }
 
-func get(ctx context.Context, c *http.Client, addr, path string) (status int) {
-	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
+// send sends a GET, or a request with a body if the path begins with "POST ".
+func send(ctx context.Context, c *http.Client, addr, path string) (status int) {
+	method, body := http.MethodGet, ""
+	if rest, isPost := strings.CutPrefix(path, "POST "); isPost {
+		method, body, path = http.MethodPost, "{}", rest
+	}
+	request, _ := http.NewRequestWithContext(ctx, method, "http://"+addr+path, strings.NewReader(body))
 	response, err := c.Do(request)
 	if err != nil {
 		return 0
@@ -133,6 +173,7 @@ type rollout struct {
 	w            *world
 	process      *harness.Process
 	grantsBefore uint64
+	began        time.Time
 }
 
 // roll waits until all instances are available, installs a release, and starts its rollout.
@@ -140,18 +181,27 @@ func (w *world) roll(release string, flags ...string) rollout {
 	harness.Until(w, "all instances to be available", func() bool { return w.service().Available == len(w.addrs) })
 	w.install(release)
 	grants := w.service().Drains.Grants
-	return rollout{w, w.shell.Start(w, `exec quiesce rollout new --service web --watch "$@"`, flags...), grants}
+	return rollout{w, w.shell.Start(w, `exec quiesce rollout new --service web --watch "$@"`, flags...), grants, time.Now()}
 }
 
-// want checks the exit code, the number of stopped instances, and the output of rollout show.
+// afterFirstStop waits until the first instance has stopped.
+func (r rollout) afterFirstStop() rollout {
+	r.process.AwaitOutput(r.w, "web/w0 is waiting")
+	return r
+}
+
+// want checks the exit code, the number of stopped instances, and the output of the command and of rollout show.
 func (r rollout) want(code, stopped int, shown string) {
 	w := r.w
 	w.Helper()
-	id := regexp.MustCompile(`rollout (\d+)`).FindStringSubmatch(r.process.Result(w, rolloutWithin).Want(w, code))[1]
-	if got := int(w.service().Drains.Grants - r.grantsBefore); got != stopped {
-		w.Errorf("the rollout has stopped %d instances, want %d", got, stopped)
-	}
-	if got := w.shell.Must(w, "quiesce rollout show "+id); !regexp.MustCompile(shown).MatchString(got) {
-		w.Errorf("rollout show prints\n%s\nwant %s", got, shown)
+	gotCode := r.process.Wait(w, rolloutWithin)
+	gotStopped := int(w.service().Drains.Grants - r.grantsBefore)
+	w.Logf("exit code %d after %s, with %d instances stopped", gotCode, time.Since(r.began).Round(time.Second), gotStopped)
+
+	watched := r.process.Output()
+	id := regexp.MustCompile(`rollout (\d+)`).FindStringSubmatch(watched)[1]
+	output := watched + w.shell.Must(w, "quiesce rollout show "+id)
+	if gotCode != code || gotStopped != stopped || !regexp.MustCompile(shown).MatchString(output) {
+		w.Errorf("want exit code %d, %d stopped instances, and the output %s; the output is\n%s", code, stopped, shown, output)
 	}
 }
