@@ -38,7 +38,7 @@ type Residue struct {
 	Lacks       []string `cbor:"3,keyasint,omitempty" json:",omitempty"`
 	OtherExpiry bool     `cbor:"4,keyasint,omitempty" json:",omitempty"`
 
-	// Reformatted has the fields of a hash that readers fill, whose columns have got another type since.
+	// Reformatted has the fields of a hash that readers fill, whose columns have got another type since, or have left the mapping.
 	Reformatted []FormerType `cbor:"5,keyasint,omitempty" json:",omitempty"`
 }
 

@@ -10,7 +10,7 @@ type Residue struct {
 	Lacks       []string // fields that the values have gained
 	OtherExpiry bool     // the keys have gained or lost their expiry
 
-	Reformatted []FormerType // of the fields whose columns have got another type
+	Reformatted []FormerType // of the fields whose columns have got another type, or have left
 }
 
 // FormerType is a type that the column of a field has had.
@@ -31,20 +31,27 @@ func (m *Mapping) withResidue(r *Residue) *Mapping {
 // ReformattedSince returns the earlier types whose formats the keys of a former mapping may still have.
 func (m *Mapping) ReformattedSince(former *Mapping) []FormerType {
 	types := map[string]string{}
-	for i, column := range former.Selected() {
-		types[former.spec.Columns[i].Field()] = column.Type
+	for i, column := range m.Selected() {
+		types[m.spec.Columns[i].Field()] = column.Type
 	}
 
 	all := slices.Clone(former.reformatted)
-	for i, column := range m.Selected() {
-		field := m.spec.Columns[i].Field()
-		was := FormerType{Field: field, Type: types[field]}
-		isChanged := was.Type != "" && was.Type != column.Type
-		if isChanged && !slices.Contains(all, was) {
+	for i, column := range former.Selected() {
+		was := FormerType{Field: former.spec.Columns[i].Field(), Type: column.Type}
+		if was.Type != types[was.Field] && !slices.Contains(all, was) {
 			all = append(all, was)
 		}
 	}
 	return all
+}
+
+// CouldHaveWritten reports whether a field that has left the mapping has the format of its former column.
+func (m *Mapping) CouldHaveWritten(f Field) bool {
+	return slices.ContainsFunc(m.reformatted, func(was FormerType) bool {
+		former := Mapping{columns: []Column{NewColumn(was.Field, was.Type, true)}, spec: m.spec}
+		former.spec.Columns = []ColumnSpec{{}}
+		return was.Field == f.Name && former.CouldWrite(0, f.Value)
+	})
 }
 
 // WithFormerTypes returns a copy of the mapping for each earlier type of a column. The copies only serve to recognize old values.

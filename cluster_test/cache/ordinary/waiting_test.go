@@ -138,9 +138,11 @@ func TestWaitingCache_ThatReadersFillKeepsOtherFieldsAlsoInItsNewFormat(t *testi
 
 	w.exec("ALTER TABLE goods DROP price")
 	w.awaitReason("goods", api.CacheTableChanged)
+	w.redis.Do("HSET", "goods:4", "id", "4", "price", "5 euros", "views", "12")
 	w.quiesce("cache add goods --yes --exclude price")
 	w.awaitCurrent("goods")
 	expectHash("goods:1", "map[id:1 views:12]")
+	w.expectGone("goods:4")
 }
 
 func TestWaitingShard_InvalidatesChangedRowsAndSparesOtherFields(t *testing.T) {

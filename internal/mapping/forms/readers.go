@@ -48,6 +48,9 @@ func (x *Examiner) IsSharedAndOutdated(actual mapping.Actual) bool {
 
 		switch {
 		case at < 0 && slices.Contains(x.m.Fields(), f.Name): // its column has left the mapping
+			if !x.m.CouldHaveWritten(f) {
+				return false
+			}
 			isOutdated = true
 		case at < 0:
 			isShared = true
