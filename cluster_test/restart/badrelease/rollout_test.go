@@ -1,6 +1,7 @@
 package badrelease
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -191,7 +192,9 @@ func TestRollout_OfAGoodReleaseSucceeds(t *testing.T) {
 			}
 		},
 		"a hotfix answers 503 at once where the former release hung": func(t *testing.T) {
-			crowded(t, 2, "FAULT=hang ON=/checkout", usual).roll("FAULT=503 ON=/checkout").want(0, 2, judged)
+			w := busy(t, 2, "FAULT=hang ON=/checkout")
+			w.crowd("/checkout", 5, usual)
+			w.roll("FAULT=503 ON=/checkout").want(0, 2, judged)
 		},
 		"a hotfix fails fewer requests": func(t *testing.T) { busy(t, 2, failsAll).roll(failsAThird).want(0, 2, judged) },
 		"one in twenty long polls fails at once": func(t *testing.T) {
@@ -203,12 +206,17 @@ func TestRollout_OfAGoodReleaseSucceeds(t *testing.T) {
 		"users stick to the old instances, and a crawler gets errors from all": func(t *testing.T) {
 			w := newWorld(t, oneNode, 2, good)
 			w.crowd("/wp-login.php", 2, usual)
-			w.proxy(w.addrs[1], "/", 30)
-			w.roll(good).want(0, 2, judged)
+			sessions, endSessions := context.WithCancel(t.Context())
+			defer endSessions()
+			w.proxy(sessions, w.addrs[0], "/", 20, usual)
+			w.proxy(t.Context(), w.addrs[1], "/", 20, usual)
+			r := w.roll(good).afterFirstStop()
+			endSessions()
+			r.want(0, 2, judged)
 		},
 		"its own health check answers 503 for 15 s": func(t *testing.T) {
 			w := busy(t, 2, good)
-			w.crowd("/health", 2, usual)
+			w.crowd("/health", 3, usual)
 			w.roll("UNHEALTHY_FOR=15s").want(0, 2, judged)
 		},
 		"it warms up for 15 s": func(t *testing.T) { busy(t, 2, good).roll("COLD_FOR=15s").want(0, 2, judged) },
@@ -222,7 +230,7 @@ func TestRollout_OfAGoodReleaseSucceeds(t *testing.T) {
 		"a bot reaches only the new instance, through a proxy": func(t *testing.T) {
 			w := busy(t, 2, good)
 			r := w.roll(good).afterFirstStop()
-			w.proxy(w.addrs[0], "/wp-login.php", 30)
+			w.proxy(t.Context(), w.addrs[0], "/wp-login.php", 30, usual)
 			r.want(0, 2, judged)
 		},
 		"a bot on one connection does, behind a router that names no routes": func(t *testing.T) {

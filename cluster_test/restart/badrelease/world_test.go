@@ -105,31 +105,30 @@ func (w *world) serve(perSecond float64) {
 
 // call sends requests over one connection until the test ends, while the instance is ready.
 func (w *world) call(addr, path string, perSecond float64, patience time.Duration) {
-	w.whileReady(addr, perSecond, patience, func(c *http.Client) { send(w.Context(), c, addr, path) })
+	c := &http.Client{Transport: &http.Transport{}, Timeout: patience}
+	w.whileReady(addr, perSecond, func() { send(w.Context(), c, addr, path) })
 }
 
-// crowd sends requests to each instance, without waiting for the answers to earlier ones.
+// crowd sends requests to each instance, as proxy does.
 func (w *world) crowd(path string, perSecond float64, patience time.Duration) {
 	for _, addr := range w.addrs {
-		w.whileReady(addr, perSecond, patience, func(c *http.Client) { w.callers.Go(func() { send(w.Context(), c, addr, path) }) })
+		w.proxy(w.Context(), addr, path, perSecond, patience)
 	}
 }
 
-// proxy sends requests to one instance, each over a connection of its own.
-func (w *world) proxy(addr, path string, perSecond float64) {
-	w.whileReady(addr, perSecond, time.Minute, func(c *http.Client) {
-		send(w.Context(), c, addr, path)
-		c.CloseIdleConnections()
-	})
+// proxy sends requests to one instance until ctx ends. Each has a connection of its own, and none waits for the answers to earlier ones.
+func (w *world) proxy(ctx context.Context, addr, path string, perSecond float64, patience time.Duration) {
+	c := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
+	w.whileReady(addr, perSecond, func() { w.callers.Go(func() { send(ctx, c, addr, path) }) })
 }
 
-func (w *world) whileReady(addr string, perSecond float64, patience time.Duration, request func(*http.Client)) {
+func (w *world) whileReady(addr string, perSecond float64, request func()) {
 	var isReady atomic.Bool
-	probes, requests := &http.Client{Transport: &http.Transport{}}, &http.Client{Transport: &http.Transport{}, Timeout: patience}
+	probes := &http.Client{Transport: &http.Transport{}}
 	w.every(250*time.Millisecond, func() { isReady.Store(send(w.Context(), probes, addr, "/readyz") == http.StatusOK) })
 	w.every(time.Duration(float64(time.Second)/perSecond), func() {
 		if isReady.Load() {
-			request(requests)
+			request()
 		}
 	})
 }
@@ -196,7 +195,7 @@ func (r rollout) want(code, stopped int, shown string) {
 	w.Helper()
 	gotCode := r.process.Wait(w, rolloutWithin)
 	gotStopped := int(w.service().Drains.Grants - r.grantsBefore)
-	w.Logf("exit code %d after %s, with %d instances stopped", gotCode, time.Since(r.began).Round(time.Second), gotStopped)
+	w.Logf("%s: exit code %d after %s, with %d instances stopped", filepath.Base(w.Name()), gotCode, time.Since(r.began).Round(time.Second), gotStopped)
 
 	watched := r.process.Output()
 	id := regexp.MustCompile(`rollout (\d+)`).FindStringSubmatch(watched)[1]
