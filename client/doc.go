@@ -165,6 +165,6 @@
 //
 // # Other packages
 //
-// See redisquiesce for caches, fence for tokens in SQL, grpcquiesce for gRPC, and examples/frameworks for programs with
+// See redisquiesce for caches, fence for tokens in SQL, grpcquiesce for gRPC, cronquiesce for scheduled jobs, and examples/frameworks for programs with
 // the usual frameworks.
 package client

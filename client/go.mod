@@ -6,6 +6,7 @@ require (
 	github.com/gin-gonic/gin v1.13.0
 	github.com/maypok86/otter/v2 v2.4.0
 	github.com/redis/go-redis/v9 v9.24.1
+	github.com/robfig/cron/v3 v3.0.1
 	github.com/sony/gobreaker/v2 v2.4.0
 	golang.org/x/text v0.45.0
 	google.golang.org/protobuf v1.36.12

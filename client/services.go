@@ -54,10 +54,12 @@ type App struct {
 	cutOff      connections // those whose work a drain has given up
 	barriers    barriers
 	stale       staleValues
+	jobs        jobs
 
-	mu       sync.Mutex
-	counters []counter
-	totals   []*total
+	mu          sync.Mutex
+	counters    []counter
+	totals      []*total
+	typedCaches []string
 
 	present atomic.Pointer[lifecycle]
 	started *ending // ends when Ready is called, if there is a ready check

@@ -10,7 +10,7 @@ import (
 var ErrReadOnly = errors.New("client: the service is read-only")
 
 // AdmitCall admits a call that does not come through net/http, such as a gRPC call. Adapters for RPC servers and queues
-// use it. It does for their calls what [App.Admit] does for HTTP requests. The name is its route, so it must not contain
+// use it. It does for their calls what [App.Admit] does for HTTP requests. The name is its route, so it should not contain
 // an id. Calls that only read are also served while the service is read-only.
 //
 // Serve the call with the returned context, which ends when a drain cannot wait any longer, and call the function

@@ -40,13 +40,9 @@ func (a *App) CountAnswer(ctx context.Context, connection string, failed bool) {
 	a.gate.countStatus(ctx, connection, status)
 }
 
-// NoteStream marks an admitted request whose answer comes in parts, so that it may last and its caller may leave at any time.
-// It is for adapters of frameworks.
-func (a *App) NoteStream(ctx context.Context) {
-	if v := visitOf(ctx); v != nil {
-		v.hasParts.Store(true)
-	}
-}
+// NoteStream marks an admitted request whose answer has begun, or comes in parts. From then on it may last, and its caller may leave
+// at any time. It is for adapters of frameworks.
+func (a *App) NoteStream(ctx context.Context) { visitOf(ctx).noteStream() }
 
 // IsJudged reports whether a rollout compares the releases of the service at present. Caches sample more loads then.
 func (a *App) IsJudged() bool { return a.gate.answers.isJudged.Load() }
@@ -115,7 +111,9 @@ func (g *gate) countRunning(now time.Time) {
 		switch {
 		case !g.isOpen(), v.isStream(), v.isUncounted.Load(), v.hasInner.Load():
 		case !v.hasLostCaller():
-			waiting = append(waiting, v)
+			if !v.isUpload {
+				waiting = append(waiting, v)
+			}
 		case v.wasAbandoned(now):
 			g.answers.addAbandoned(now, v)
 		}

@@ -138,6 +138,8 @@ func TestHandler_CountsARequestAsFailedIfItsCallerGotNoGoodAnswer(t *testing.T) 
 		{"a stream", time.Minute, func(a *App) http.Handler {
 			return gated(func(w http.ResponseWriter, r *http.Request) { <-a.Stream(w, r).Done() })(a)
 		}, uncounted},
+		{"a download", time.Minute, gated(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "part"); untilGone(w, r) }), uncounted},
+		{"an answer after its caller has given up", 2 * time.Second, gated(func(w http.ResponseWriter, r *http.Request) { untilGone(w, r); fmt.Fprint(w, "ok") }), failed},
 		{"an answer in parts", time.Minute, gated(func(w http.ResponseWriter, r *http.Request) { w.(http.Flusher).Flush(); untilGone(w, r) }), uncounted},
 		{"an error during a drain", time.Hour, func(a *App) http.Handler {
 			a.gate.duck()
@@ -265,10 +267,10 @@ func TestHandler_NamesABoundedNumberOfRoutesAndNoPath(t *testing.T) {
 	}
 }
 
-func TestJobs_CountAsFailingFromAPanicUntilTheyRunAgain(t *testing.T) {
+func TestPanics_CountAsErrorsUntilTheirWorkRunsAgain(t *testing.T) {
 	t.Parallel()
 	var s answers
-	var all jobs
+	var all panics
 	end := all.begin("mailer")
 	all.count(&s, 3)
 	end(true)

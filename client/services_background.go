@@ -79,7 +79,10 @@ func (b *background) startLocked(w *worker, at *lifecycle) {
 
 // protected calls work, logs a panic with its stack, and returns it as an error.
 func (b *background) protected(ctx context.Context, w *worker) (err error) {
-	end := b.app.gate.jobs.begin(w.name)
+	end := func(bool) {} // essential work ends the instance, which a rollout notices anyway
+	if !w.essential {
+		end = b.app.gate.panics.begin(w.name)
+	}
 	defer func() {
 		p := recover()
 		end(p != nil)

@@ -12,10 +12,6 @@ import (
 
 // This file finds out whether anybody still waits for the answer to a request.
 
-// pastDeadlineMax is how long after its server's own deadline a handler may still reach its caller. Behind http.TimeoutHandler it cannot,
-// but a middleware that only sets a deadline looks the same.
-const pastDeadlineMax = 10 * time.Second
-
 // hasLostCaller reports whether the request has passed its deadline, or its caller has left.
 func (v *visit) hasLostCaller() bool {
 	// net/http watches a connection only after the handler has read the whole body.
@@ -33,31 +29,30 @@ func (v *visit) hasLostCaller() bool {
 	return true
 }
 
-// isUnwanted reports whether no answer can reach the caller any more.
-func (v *visit) isUnwanted() bool {
+// isUnwanted reports whether no answer can reach the caller any more. A passed deadline does not show that: behind http.TimeoutHandler the
+// server has answered already, but a middleware that only sets a deadline leaves the caller waiting.
+func (v *visit) isUnwanted(s *servers) bool {
 	if !v.hasLostCaller() {
 		return false
 	}
 
 	server := v.server()
-	switch {
-	case server == nil, hasHungUp(v.socket()):
+	conn, isOwnServer := v.caller.Value(connKey{}).(net.Conn)
+	if server == nil || hasHungUp(v.socket()) || (isOwnServer && !s.isBusy(conn)) {
 		return true
-	case errors.Is(v.caller.Err(), context.DeadlineExceeded):
-		deadline, _ := v.caller.Deadline()
-		return time.Since(deadline) > pastDeadlineMax
 	}
-	return server.BaseContext == nil
+	return server.BaseContext == nil && errors.Is(v.caller.Err(), context.Canceled)
 }
 
 // hasPassedWriteTimeout reports whether the server will fail to send the answer. Its WriteTimeout does not end the request's context.
 func (v *visit) hasPassedWriteTimeout(now time.Time) bool {
-	if v.conn == nil || v.isStream() {
+	const settled = 20 * time.Millisecond // the server's time began before the gate's
+	server := v.server()
+	if server == nil || server.WriteTimeout <= 0 || now.Sub(v.since)+settled < server.WriteTimeout || v.endless.Load() {
 		return false
 	}
-	server := v.server()
-	if server == nil || server.WriteTimeout <= 0 || now.Sub(v.since) < server.WriteTimeout {
-		return false
+	if v.conn == nil { // HTTP/2 resets the stream, which does end the context
+		return v.caller.Err() != nil && !v.isStream()
 	}
 
 	// The handler may have moved the deadline. An empty write shows that, and sends nothing.

@@ -71,6 +71,7 @@ func (d *drain) run() {
 
 func (d *drain) goThrough() {
 	d.announce()
+	d.awaitRuns()
 	if d.ctx.Err() != nil {
 		return
 	}

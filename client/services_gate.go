@@ -40,7 +40,7 @@ type gate struct {
 	late      atomic.Uint64 // requests refused because the instance stops
 	writes    atomic.Uint64 // requests refused because the service is read-only
 	answers   answers
-	jobs      jobs
+	panics    panics
 	visits    visits
 	reads     reads
 	classes   classes
@@ -135,8 +135,8 @@ func (a *App) admit(w http.ResponseWriter, r *http.Request, route Route, router 
 		turnedAwayFor(err).write(w)
 		return nil, nil, false
 	}
-	v := &visit{method: r.Method, path: r.URL.Path, pattern: patternOf(r, route, router), writes: writes, hasBody: r.ContentLength != 0,
-		outer: visitOf(r.Context())}
+	v := &visit{method: r.Method, path: r.URL.Path, pattern: patternOf(r, route, router), writes: writes,
+		hasBody: r.ContentLength != 0, isUpload: r.ContentLength < 0 || r.ContentLength >= uploadBytesMin, outer: visitOf(r.Context())}
 	if v.outer != nil {
 		v.outer.hasInner.Store(true)
 	}

@@ -1,60 +1,99 @@
 package client
 
 import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
 
-// jobsMax limits the names of background work that a rollout judges, because a program may put ids into them.
-const jobsMax = 16
-
-// jobs lets a rollout judge background work like routes. Work that panics does so only once, and then stays away. So each second counts
-// as a request, which has failed if the work's last run has panicked and no other is running.
+// jobs has the scheduled jobs of an instance, and their attempts to run.
 type jobs struct {
-	mu      sync.Mutex
-	byName  map[string]*job
-	counted int64 // the last second that was counted
+	mu       sync.Mutex
+	latest   map[string]api.Job // by name; the run may be that of another instance
+	attempts map[*attempt]struct{}
+	changed  chan struct{} // closed when an attempt starts its run or ends; nil if nobody waits
 }
 
-type job struct {
-	running     int
-	hasPanicked bool
+// attempt waits for the lock of a run, or has it. A drain waits for both, because an instance that gets the lock must do the run.
+type attempt struct {
+	job       string
+	startedAt time.Time // zero while it waits
 }
 
-// begin notes the start of a run, and returns the function to call at its end.
-func (s *jobs) begin(name string) (end func(hasPanicked bool)) {
+func (s *jobs) declare(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	known := s.byName[name]
-	if known == nil {
-		if len(s.byName) == jobsMax {
-			return func(bool) {}
-		}
-		if s.byName == nil {
-			s.byName = map[string]*job{}
-		}
-		known = &job{}
-		s.byName[name] = known
+	switch _, isTaken := s.latest[name]; {
+	case name == "" || len(name) > api.JobNameBytesMax:
+		return fmt.Errorf("its name must have 1 to %d bytes", api.JobNameBytesMax)
+	case isTaken:
+		return errors.New("another job has that name")
+	case len(s.latest) == api.JobsMax:
+		return fmt.Errorf("there are %d already", api.JobsMax)
 	}
 
-	known.running++
-	return func(hasPanicked bool) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		known.running--
-		known.hasPanicked = hasPanicked
+	if s.latest == nil {
+		s.latest, s.attempts = map[string]api.Job{}, map[*attempt]struct{}{}
+	}
+	s.latest[name] = api.Job{Name: name}
+	return nil
+}
+
+// learn stores a run if it is the latest of a declared job.
+func (s *jobs) learn(job api.Job) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if known, isDeclared := s.latest[job.Name]; isDeclared && job.Supersedes(known) {
+		s.latest[job.Name] = job
 	}
 }
 
-// count adds the seconds that have ended since its last call.
-func (s *jobs) count(into *answers, present int64) {
+func (s *jobs) report() []api.Job {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for second := max(s.counted+1, present-api.RouteSecondsMax); second < present; second++ {
-		for name, known := range s.byName {
-			into.addBackground(second, "background work "+name, known.hasPanicked && known.running == 0)
+	return slices.Collect(maps.Values(s.latest))
+}
+
+func (s *jobs) begin(job string) *attempt {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	begun := &attempt{job: job}
+	s.attempts[begun] = struct{}{}
+	return begun
+}
+
+func (s *jobs) start(a *attempt) { s.change(func() { a.startedAt = time.Now() }) }
+
+func (s *jobs) end(a *attempt) { s.change(func() { delete(s.attempts, a) }) }
+
+func (s *jobs) change(apply func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	apply()
+	if s.changed != nil {
+		close(s.changed)
+		s.changed = nil
+	}
+}
+
+// running describes the runs for an operator. isIdle reports whether there is no attempt either, and the channel is closed at the next change.
+func (s *jobs) running() (sentences []string, isIdle bool, changed <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for a := range s.attempts {
+		if !a.startedAt.IsZero() {
+			sentences = append(sentences, fmt.Sprintf("It serves on, and waits for the job %s, which has run since %s.", a.job, a.startedAt.UTC().Format(time.RFC3339)))
 		}
 	}
-	s.counted = present - 1
+	slices.Sort(sentences)
+
+	if s.changed == nil {
+		s.changed = make(chan struct{})
+	}
+	return sentences, len(s.attempts) == 0, s.changed
 }

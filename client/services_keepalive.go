@@ -224,8 +224,8 @@ type reporting struct {
 
 	// These say what the leader wants, and how soon. They are zero until a response has said so, and again after a failure, because a
 	// node refuses a keepalive with a field that it does not know.
-	within                 time.Duration
-	wantsHung, wantsRoutes bool
+	within                            time.Duration
+	wantsHung, wantsRoutes, wantsJobs bool
 }
 
 // addReport adds the new counts to a keepalive, and returns how long that may wait for news.
@@ -235,9 +235,12 @@ func (m *member) addReport(body *api.KeepaliveInstance, wait time.Duration) time
 	}
 	now, answers := time.Now(), &m.app.gate.answers
 	body.Stale = m.app.stale.report(now)
+	if m.reporting.wantsJobs {
+		body.Jobs, body.TypedCaches = m.app.jobs.report(), m.app.readTypedCaches()
+	}
 
 	m.app.gate.countRunning(now)
-	m.app.gate.jobs.count(answers, answers.secondAt(now))
+	m.app.gate.panics.count(answers, answers.secondAt(now))
 	if answers.isEmpty() { // a rollout needs no frequent reports from it
 		return wait
 	}
@@ -252,7 +255,11 @@ func (m *member) noteReport(sent *api.RequestsBySecond, got api.InstanceLease) {
 	r.within = time.Duration(got.ReportWithinMs) * time.Millisecond
 	r.wantsHung = got.ReportHung
 	r.wantsRoutes = got.ReportRoutes
+	r.wantsJobs = got.ReportJobs
 	m.app.gate.answers.isJudged.Store(got.ReportRoutes)
+	for _, job := range got.Jobs {
+		m.app.jobs.learn(job)
+	}
 
 	if sent != nil && r.within > 0 {
 		r.reported = int64(sent.Last)

@@ -85,6 +85,14 @@ func (s *servers) watch(next func(net.Conn, http.ConnState)) func(net.Conn, http
 	}
 }
 
+// isBusy reports whether a connection has a request that its server has not answered yet.
+func (s *servers) isBusy(c net.Conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, isBusy := s.busy[c]
+	return isBusy
+}
+
 func (s *servers) closeFresh() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,6 +15,22 @@ func (a *App) CountStale(template string) {
 	a.stale.add(cut(template, api.StaleTemplateBytesMax), time.Now())
 }
 
+// NoteTypedCache tells the cluster that the application computes the values of one of its caches, so that the advice after a failed
+// rollout can name it. It is for caches such as those of package redisquiesce, which call it themselves.
+func (a *App) NoteTypedCache(name string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.typedCaches) < api.TypedCachesMax && !slices.Contains(a.typedCaches, name) {
+		a.typedCaches = append(a.typedCaches, name)
+	}
+}
+
+func (a *App) readTypedCaches() []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Clone(a.typedCaches)
+}
+
 // staleValues has the times at which stale values were lately found, by template.
 type staleValues struct {
 	mu    sync.Mutex

@@ -11,7 +11,7 @@ import (
 type statusRecorder interface{ Status() int }
 
 // watchStatus returns a writer whose status seen knows. Handlers and frameworks find the abilities of a writer by type
-// assertions, so it has those of the server's own writers. A flush marks the request as a stream, unless that is nil.
+// assertions, so it has those of the server's own writers. It tells the request when its answer begins, unless that is nil.
 func watchStatus(w http.ResponseWriter, request *visit) (watched http.ResponseWriter, seen statusRecorder) {
 	if recorder, records := w.(statusRecorder); records {
 		return w, recorder
@@ -43,6 +43,12 @@ func (w *statusWriter) answered() int {
 	return w.status
 }
 
+// begin is called before a part of the answer is sent.
+func (w *statusWriter) begin() {
+	w.status = w.answered()
+	w.request.noteStream()
+}
+
 func (w *statusWriter) WriteHeader(status int) {
 	isFinal := status >= http.StatusOK || status == http.StatusSwitchingProtocols
 	if w.status == 0 && isFinal {
@@ -60,17 +66,18 @@ func (w *statusWriter) WriteHeader(status int) {
 }
 
 func (w *statusWriter) Write(b []byte) (int, error) {
-	w.status = w.answered()
+	w.begin()
 	return w.ResponseWriter.Write(b)
 }
 
 func (w *statusWriter) WriteString(s string) (int, error) {
-	w.status = w.answered()
+	w.begin()
 	return io.WriteString(w.ResponseWriter, s)
 }
 
 // ReadFrom lets the server send a file without copying it.
 func (w *statusWriter) ReadFrom(r io.Reader) (int64, error) {
+	w.request.noteStream()
 	n, err := io.Copy(w.ResponseWriter, r)
 	if n > 0 {
 		w.status = w.answered()
@@ -81,10 +88,7 @@ func (w *statusWriter) ReadFrom(r io.Reader) (int64, error) {
 func (w *statusWriter) Flush() { _ = w.FlushError() } // http.Flusher ignores errors
 
 func (w *statusWriter) FlushError() error {
-	w.status = w.answered()
-	if w.request != nil {
-		w.request.hasParts.Store(true)
-	}
+	w.begin()
 	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 

@@ -31,7 +31,7 @@ func (d *drain) awaitRequests(ctx context.Context) (running int64, areUnwanted b
 		}
 
 		visits := gate.visits.running()
-		isWanted := len(visits) == 0 || slices.ContainsFunc(visits, func(v *visit) bool { return !v.isUnwanted() })
+		isWanted := len(visits) == 0 || slices.ContainsFunc(visits, func(v *visit) bool { return !v.isUnwanted(d.servers) })
 		if killAt, _ := d.pace.killed(); isWanted || !killAt.IsZero() {
 			wantedAt = time.Now()
 			continue

@@ -82,14 +82,53 @@ func TestVisit_NoticesThatTheCallerOfAnUnreadBodyHasGone(t *testing.T) {
 	}
 	fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}")
 	v := <-admitted
-	if time.Sleep(abandonedAfter); v.isUnwanted() {
+	if time.Sleep(abandonedAfter); v.isUnwanted(&servers{}) {
 		t.Error("the request is unwanted while its caller waits")
 	}
 
 	_ = conn.Close()
-	for deadline := time.Now().Add(time.Minute); !v.isUnwanted(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !v.isUnwanted(&servers{}); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the request is still wanted after its caller has gone")
+		}
+	}
+}
+
+func TestVisit_AfterItsDeadlineIsUnwantedOnlyIfItsServerHasAnswered(t *testing.T) {
+	t.Parallel()
+	onlyDeadline := func(next http.Handler, after time.Duration, _ string) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			ctx, cancel := context.WithTimeout(r.Context(), after)
+			defer cancel()
+			next.ServeHTTP(w, r.WithContext(ctx))
+		})
+	}
+
+	for want, limit := range map[bool]func(http.Handler, time.Duration, string) http.Handler{true: http.TimeoutHandler, false: onlyDeadline} {
+		late := make(chan *visit)
+		s, err := listen([]*http.Server{{Addr: "127.0.0.1:0", Handler: limit(newGateApp(t).Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			<-r.Context().Done()
+			late <- visitOf(r.Context())
+			<-t.Context().Done()
+		})), time.Millisecond, "")}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.serve(func(err error) { t.Error(err) })
+		t.Cleanup(s.abort)
+
+		conn, err := net.Dial("tcp", s.open[0].Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+		v := <-late
+		for deadline := time.Now().Add(time.Minute); want && !v.isUnwanted(s) && time.Now().Before(deadline); {
+			time.Sleep(time.Millisecond)
+		}
+		if got := v.isUnwanted(s); got != want {
+			t.Errorf("the request is unwanted: %t, want %t", got, want)
 		}
 	}
 }

@@ -21,6 +21,8 @@ const (
 	routesMax = 16
 	// routeBytesMax limits the name of a route that is a path, which a client has chosen.
 	routeBytesMax = 128
+	// uploadBytesMin is the size of a body from which a slow link may need seconds for it.
+	uploadBytesMin = 64 << 10
 )
 
 // visit is one admitted request, with the data to describe it if it is not finished. It copies what it needs, because
@@ -34,13 +36,14 @@ type visit struct {
 	since        time.Time
 	writes       bool
 	hasBody      bool
+	isUpload     bool                  // its caller decides how long it takes
 	class        atomic.Pointer[Class] // the innermost class
 	refused      atomic.Bool           // by a class
 	isUncounted  atomic.Bool           // its answer: it is a probe, or an inner gate has counted it
 	outer        *visit                // of a gate that the request has passed before, or nil
 	hasInner     atomic.Bool           // it is the outer visit of another one
 	endless      atomic.Bool           // a stream: it does not end by itself, and its client reconnects
-	hasParts     atomic.Bool           // a stream that may end by itself
+	hasParts     atomic.Bool           // its answer has begun, as that of a download or a stream does
 	unawaited    atomic.Bool           // it may have committed something since its last barrier
 	upgraded     bool                  // to another protocol, such as WebSocket
 	conn         net.Conn              // nil if requests share it, or if Run does not know the server
@@ -55,6 +58,13 @@ type visitKey = statement.RequestKey
 func visitOf(ctx context.Context) *visit {
 	v, _ := ctx.Value(visitKey{}).(*visit)
 	return v
+}
+
+// noteStream marks an answer that has begun while its caller was waiting. The visit may be nil.
+func (v *visit) noteStream() {
+	if v != nil && v.caller.Err() == nil {
+		v.hasParts.Store(true)
+	}
 }
 
 func (v *visit) isStream() bool { return v.endless.Load() || v.hasParts.Load() }

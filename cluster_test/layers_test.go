@@ -26,7 +26,7 @@ var layers = [][]string{
 	{"cmd", "quiescetest"},
 	{"internal/node"},
 	{"httpapi", "outbox", "reconcile", "internal/page", "internal/alert"},
-	{"internal/cache", "internal/reaper", "internal/errorrate"},
+	{"internal/cache", "internal/reaper", "internal/errorrate", "internal/selfreport"},
 	{"internal/backend", "internal/cluster"},
 	{"internal/explain"},
 	{"fsm", "transport", "internal/mapping", "internal/agent", "reconcile/bound", "reconcile/schedule"},
@@ -60,7 +60,7 @@ var owners = map[string][]string{
 
 	"github.com/anishathalye/porcupine": {"cluster_test/kit/history"},
 	"github.com/maypok86/otter/":        {"client/redisquiesce"},
-	"github.com/robfig/cron/":           {"reconcile/schedule"},
+	"github.com/robfig/cron/":           {"reconcile/schedule", "client/cronquiesce"},
 	"github.com/sony/gobreaker/":        {"outbox", "client/breaker"},
 	"github.com/tidwall/btree":          {"fsm"},
 	"golang.org/x/":                     {"cmd", "httpapi", "internal", "outbox", "reconcile", "transport", "client/keycase", "cluster_test/kit/harness"},

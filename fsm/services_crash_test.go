@@ -333,3 +333,27 @@ func TestCrashLoop_EndsOnlyWhenAnInstanceHasLivedOrAPersonHasActed(t *testing.T)
 		}
 	}
 }
+
+func TestCrashLoop_OfWhatMayBeAToolNamesBothWaysOutAndEndsAfterADay(t *testing.T) {
+	t.Parallel()
+	for _, replicas := range []uint32{0, 1} {
+		s := fleet(t, PutService{Replicas: replicas}, 0)
+		for i := range 3 {
+			id := fmt.Sprint("run", i)
+			must(t, s, RegisterInstance{ID: id, Session: id, Service: "svc", Name: id, TTLMs: 10_000})
+			tick(t, s, 15_000)
+			must(t, s, ExpireSession{ID: id, Generation: 1})
+		}
+		for _, command := range s.UnnotedCrashLoops(s.Now()) {
+			must(t, s, command)
+		}
+
+		why, isLoop := s.CrashLoop("svc", s.Now())
+		if !isLoop || !strings.Contains(why.Next, "Leave") || !strings.HasSuffix(why.Next, "quiesce service rm svc") {
+			t.Errorf("got the advice %q, want Leave and service rm", why.Next)
+		}
+		if _, isLoop = s.CrashLoop("svc", s.Now()+toolLoopLastsMs); isLoop != (replicas > 0) {
+			t.Errorf("with %d declared instances, the loop lasts for a day: %t", replicas, isLoop)
+		}
+	}
+}

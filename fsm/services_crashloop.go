@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // A crash loop is derived from the rows of ended instances. Those are deleted after ten minutes, so the leader also logs each loop.
@@ -12,6 +14,8 @@ import (
 const (
 	crashLoopDeaths = 3
 	crashLoopLifeMs = 60_000 // an instance must live for at least so long to end a loop
+
+	toolLoopLastsMs = 24 * 60 * 60 * 1000 // long enough for a person to see it
 
 	usualLeaseMs = 10_000 // the default TTL of an instance
 
@@ -70,7 +74,10 @@ func (s *services) CrashLoop(service string, now uint64) (Why, bool) {
 	last := Instance{Service: service, Name: loop.Name, Crash: loop.Crash}
 	next := "Look for a panic in the log of " + service + "/" + loop.Name + ", and for the OOM killer in that of its machine."
 	if loop.Crash == "" {
-		next += " A job that ends on purpose must say so, as the SDK's Leave does; Close alone looks like a panic."
+		next += " A tool that ends on purpose must say so, as the SDK's Leave does, because Close alone looks like a failing start."
+	}
+	if loop.Crash == "" && s.members.count(service) == 0 {
+		next += " If it has finished, end this with: quiesce service rm " + text.Shell(service)
 	}
 	return Why{Text: fmt.Sprintf("Instances of %s have died %d times in a row.", service, loop.Count), Since: loop.FirstAt, Next: next,
 		Children: []Why{{Text: last.describeFailure() + ".", Since: loop.EndedAt, Past: true}}}, true
@@ -107,6 +114,13 @@ func (s *services) loopOf(service string, now uint64) Deaths {
 	}
 
 	if series.Count < crashLoopDeaths || s.hasRecovered(service, series, now) || s.wasShutDownSince(service, series.EndedAt) {
+		return Deaths{}
+	}
+
+	// Nothing is missing if no instance has ever served or was declared, so it may well have been a tool.
+	declared, _ := s.services.get(service)
+	mayBeTool := series.Crash == "" && s.expected(declared) == 0
+	if mayBeTool && now >= series.EndedAt+toolLoopLastsMs {
 		return Deaths{}
 	}
 	return series

@@ -106,7 +106,7 @@ var (
 	descForced   = prometheus.NewDesc("quiesce_instances_forced_total", "Instances whose drain passed its deadline.", []string{"service"}, nil)
 	descCrashed  = prometheus.NewDesc("quiesce_instances_crashed_total", "Instances that ended although nobody had asked them to stop.", []string{"service"}, nil)
 	descLost     = prometheus.NewDesc("quiesce_instances_lost_total", "Instances whose lease expired before they had left.", []string{"service"}, nil)
-	descOutage   = prometheus.NewDesc("quiesce_service_outage", "1 while a service has answered most requests with a server error for a minute.", []string{"service"}, nil)
+	descOutage   = prometheus.NewDesc("quiesce_service_outage", "1 while a service has answered most requests with a server error, or not at all, for a minute.", []string{"service"}, nil)
 	descStale    = prometheus.NewDesc("quiesce_service_stale_values", "Stale values that the sampling of a typed cache has found in ten minutes; absent below three.", []string{"service", "template"}, nil)
 	descLoop     = prometheus.NewDesc("quiesce_service_crash_loop", "1 while the instances of a service die again and again.", []string{"service"}, nil)
 	descPlaces   = prometheus.NewDesc("quiesce_service_instances", "Instances as the budget counts them.", []string{"service", "as"}, nil)

@@ -20,6 +20,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
 	"github.com/quiescehq/quiesce/internal/errorrate"
+	"github.com/quiescehq/quiesce/internal/selfreport"
 )
 
 // view is the state for one read, with the present cluster time. The state's own time only advances with entries.
@@ -28,8 +29,9 @@ type view struct {
 	now uint64
 	who caller // who will see the result; the zero value may see no key
 
-	errors *errorrate.Ledger
-	stale  *staleReports
+	errors  *errorrate.Ledger
+	reports *selfreport.Board
+	stale   *staleReports
 }
 
 // sessionName returns the name of a session for people: its own name, or SERVICE/NAME if it is the lease of an
@@ -55,7 +57,7 @@ func minus(a, b uint64) uint64 {
 func (s *Server) view(f func(v view)) {
 	now := s.rep.Now()
 	s.rep.View(func(st *fsm.State) {
-		f(view{State: st, now: max(now, st.Now()), errors: s.cfg.Errors, stale: &s.stale})
+		f(view{State: st, now: max(now, st.Now()), errors: s.cfg.Errors, reports: s.cfg.Reports, stale: &s.stale})
 	})
 }
 

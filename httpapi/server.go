@@ -21,6 +21,7 @@ import (
 	"github.com/quiescehq/quiesce/client/token"
 	"github.com/quiescehq/quiesce/internal/cluster/overload"
 	"github.com/quiescehq/quiesce/internal/errorrate"
+	"github.com/quiescehq/quiesce/internal/selfreport"
 )
 
 const (
@@ -64,6 +65,9 @@ type Config struct {
 	Overload *overload.Monitor
 	// Errors is shared with the webhooks of the node. If it is nil, the server has a ledger of its own.
 	Errors *errorrate.Ledger
+
+	// So is Reports.
+	Reports *selfreport.Board
 }
 
 // Access determines how callers are identified. The zero value requires a token for every request.
@@ -123,6 +127,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.Overload == nil {
 		cfg.Overload = overload.NewMonitor(cfg.Log)
+	}
+	if cfg.Reports == nil {
+		cfg.Reports = &selfreport.Board{}
 	}
 	if cfg.Errors == nil {
 		cfg.Errors = &errorrate.Ledger{}

@@ -121,6 +121,7 @@ func serviceOf(v view, x fsm.Service) api.Service {
 		Room: o.Room, Queued: o.Queued, Live: map[string]int{}, Index: x.Index, File: x.File}
 	_, out.CrashLoop = v.CrashLoop(x.Name, v.now)
 	out.Outage = v.errors.Outage(x.Name, v.now)
+	out.FailingJobs = v.reports.FailingJobs(v.State, x.Name)
 	out.Stale = v.stale.troubling(x.Name, time.Now())
 	if c := x.Cleanup; c != nil {
 		out.Cleanup = &api.ServiceCleanup{Target: c.Target, Patterns: c.Patterns, DelayMs: c.DelayMs}

@@ -43,11 +43,13 @@ func (s *Server) listEndpoints(ctx context.Context, in *Polled) (*answer[api.End
 }
 
 // endpoints returns the instances that accept requests, in the order of their names. An instance that waits for its
-// drain still does.
+// drain still does, and so does one that delays its drain for the run of a job.
 func (v view) endpoints(service string) []api.Endpoint {
 	out := []api.Endpoint{}
 	v.Members(service, func(x fsm.Instance) bool {
-		if x.Address != "" && x.Failing == "" && (x.State == fsm.InstanceReady || x.State == fsm.InstanceQueued) {
+		awaitsJob := x.State == fsm.InstanceDraining && x.From == fsm.InstanceReady && x.Phase == fsm.Phases[0] && len(x.Notes) > 0
+		serves := x.State == fsm.InstanceReady || x.State == fsm.InstanceQueued || awaitsJob
+		if x.Address != "" && x.Failing == "" && serves {
 			out = append(out, api.Endpoint{Name: x.Name, Address: x.Address, Labels: labelsShown(x)})
 		}
 		return true

@@ -21,6 +21,7 @@ type keepalive struct {
 	remainingMs uint64 // relative to the renewal: the request was sent before that, however long the answer waits
 	after       uint64 // the index that the instance knows
 	wait        time.Duration
+	laterRuns   []api.Job // than the instance has reported
 }
 
 // keepaliveInstance renews the session of an instance, stores its report, and returns what it should do. With wait_ms
@@ -112,9 +113,13 @@ func (s *Server) renewInstance(ctx context.Context, b *api.KeepaliveInstance) (*
 
 	s.reports.note(id, b.Incarnation, counters)
 	s.stale.note(v, b.Stale, time.Now())
+	var laterRuns []api.Job
+	if len(b.Jobs)+len(b.TypedCaches) > 0 {
+		s.view(func(now view) { laterRuns = now.reports.Note(now.State, now.now, v, b.Jobs, b.TypedCaches) })
+	}
 	s.logConnections(ctx, v, b.Connections)
 	remainingMs := leases[0].RemainingMs
-	return &keepalive{id: id, service: v.Service, incarnation: b.Incarnation, remainingMs: remainingMs, after: b.After,
+	return &keepalive{id: id, service: v.Service, incarnation: b.Incarnation, remainingMs: remainingMs, after: b.After, laterRuns: laterRuns,
 		wait: time.Duration(min(b.WaitMs, remainingMs/2)) * time.Millisecond}, nil
 }
 
@@ -177,7 +182,8 @@ func (s *Server) leaseOf(k *keepalive, wantedBy string) (*answer[api.InstanceLea
 		out.Body.Held = heldOf(now, v.Session, heldTokensMax)
 		out.Body.ReadOnly, out.Body.Index = newsOf(now.State, v)
 		out.Body.ReportWithinMs = errorrate.ReportWithinMs(now.State, v.Service)
-		out.Body.ReportHung = true
+		out.Body.ReportHung, out.Body.ReportJobs = true, true
+		out.Body.Jobs = k.laterRuns
 		out.Body.ReportRoutes = now.JudgesRoutes(v.Service)
 		if v.KillAt != 0 {
 			out.Body.KillInMs = max(1, now.until(v.KillAt))

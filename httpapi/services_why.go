@@ -116,7 +116,7 @@ func (v view) why(about string) (api.Why, *refusal) {
 		if x, ok := v.Service(subject); ok {
 			why := v.WhyService(x)
 			if failed, hasFailed := v.FailedRollouts(v.now)[subject]; hasFailed {
-				why.Children = append(why.Children, v.WhyRollout(failed))
+				why.Children = append(why.Children, v.whyRollout(failed))
 			}
 			if loop, isDying := v.CrashLoop(subject, v.now); isDying {
 				loop.Children = append(loop.Children, why)
@@ -127,11 +127,23 @@ func (v view) why(about string) (api.Why, *refusal) {
 		return api.Why{}, absent(fsm.CodeServiceNotFound, subject, 0)
 	case "rollout":
 		if x, ok := v.Rollout(number(subject)); ok {
-			return v.whyOf(v.WhyRollout(x)), nil
+			return v.whyOf(v.whyRollout(x)), nil
 		}
 		return api.Why{}, absent(fsm.CodeRolloutNotFound, subject, 0)
 	}
 	return api.Why{}, invalid("query.about", "must be "+whyForms)
+}
+
+// whyRollout adds to the explanation of a failed rollout that a rollback leaves the values of typed caches as they are.
+func (v view) whyRollout(x fsm.Rollout) fsm.Why {
+	why := v.WhyRollout(x)
+	for _, step := range x.Steps {
+		if caches := v.reports.TypedCaches(v.State, step.Service); x.State == fsm.RolloutFailed && step.Begun && len(caches) > 0 {
+			spoiled := explain.SpoiledCaches(step.Service, caches)
+			why.Children = append(why.Children, fsm.Why{Text: spoiled.Text, Next: spoiled.Next})
+		}
+	}
+	return why
 }
 
 // withReports puts the troubles that the instances of a service have reported before what the state says about it.
@@ -139,6 +151,9 @@ func (v view) withReports(service string, why api.Why) api.Why {
 	var troubles []api.Why
 	if recent := v.errors.Outage(service, v.now); recent != nil {
 		troubles = append(troubles, explain.Outage(service, *recent))
+	}
+	for _, job := range v.reports.FailingJobs(v.State, service) {
+		troubles = append(troubles, explain.FailingJob(service, job))
 	}
 	for _, found := range v.stale.troubling(service, time.Now()) {
 		troubles = append(troubles, explain.StaleValues(service, found))

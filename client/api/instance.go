@@ -86,6 +86,9 @@ type KeepaliveInstance struct {
 
 	Answered *RequestsBySecond `json:"answered,omitempty" doc:"Counts by which a rollout tells a release that answers with errors. Send them only if the last response had report_within_ms"`
 	Stale    []StaleValues     `json:"stale,omitempty" maxItems:"16" doc:"What the sampling of its caches has found. Send it only if the last response had report_within_ms"`
+
+	Jobs        []Job    `json:"jobs,omitempty" maxItems:"256" doc:"All its scheduled jobs. Send them only if the last response had report_jobs"`
+	TypedCaches []string `json:"typed_caches,omitempty" maxItems:"64" doc:"Caches whose values its own code computes, and which a bad release may spoil. Send them only if the last response had report_jobs"`
 }
 
 // SourceConnections lists an instance's connections to a source, by the ids that the server assigned (CONNECTION_ID()).
@@ -107,6 +110,9 @@ type InstanceLease struct {
 	ReportWithinMs uint64 `json:"report_within_ms,omitempty" doc:"If the instance counts its answers, it should send the next keepalive with answered within this time"`
 	ReportHung     bool   `json:"report_hung,omitempty" doc:"The leader takes answered.hung"`
 	ReportRoutes   bool   `json:"report_routes,omitempty" doc:"A rollout judges the service, and asks for answered.routes"`
+	ReportJobs     bool   `json:"report_jobs,omitempty" doc:"The leader takes jobs and typed_caches"`
+
+	Jobs []Job `json:"jobs,omitempty" doc:"Those of its jobs of which the leader knows a later run. Send that run from now on, so that it outlasts its instance and the leader"`
 
 	Failing      string `json:"failing,omitempty" doc:"The last reported error of its ready check; absent unless it is failing"`
 	NameWantedBy string `json:"name_wanted_by,omitempty" doc:"A second process tried to register with the instance's name and was refused: each process needs its own name"`

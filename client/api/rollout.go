@@ -97,7 +97,7 @@ type RolloutStep struct {
 	Canary  int             `json:"canary,omitempty" doc:"Number of targets that come first"`
 	Wave    int             `json:"wave,omitempty" doc:"Number of targets at a time; 0: as many as the budget allows"`
 	Targets []RolloutTarget `json:"targets,omitempty" doc:"Instances that were down or outdated when the step began, in the order in which they stop, and then the lost ones; only if one rollout is requested"`
-	Errors  *StepErrors     `json:"errors,omitempty" doc:"Absent unless the present leader has judged the errors of a new instance"`
+	Errors  *StepErrors     `json:"errors,omitempty" doc:"Absent unless the present leader has judged a new instance, or knows of its errors"`
 }
 
 // RolloutTarget is one instance of a step.

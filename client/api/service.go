@@ -67,6 +67,7 @@ type Service struct {
 	Releases    map[string]int `json:"releases,omitempty" doc:"Live instances by the release that they report"`
 	CrashLoop   bool           `json:"crash_loop,omitempty" doc:"Its instances die again and again, with or without a report"`
 	Outage      *RequestCount  `json:"outage,omitempty" doc:"Its recent requests, if most have got a server error for a minute; known only to the leader"`
+	FailingJobs []Job          `json:"failing_jobs,omitempty" doc:"Scheduled jobs whose last run has failed or is overdue; known only to the leader"`
 	Stale       []StaleValues  `json:"stale,omitempty" doc:"Caches of its instances that keep serving stale values; known only to the leader"`
 	Drains      DrainRecord    `json:"drains"`
 	Index       uint64         `json:"index" doc:"Revision of its last change"`

@@ -25,22 +25,32 @@ func Gate(app *client.App) gin.HandlerFunc {
 		status := http.StatusInternalServerError // unless the handlers return
 		defer func() { app.CountStatus(admitted.Context(), admitted.RemoteAddr, status) }()
 		c.Request = admitted
-		c.Writer = &flushWatcher{ResponseWriter: c.Writer, app: app, request: admitted}
+		c.Writer = &beginWatcher{ResponseWriter: c.Writer, app: app, request: admitted}
 		c.Next()
 		status = c.Writer.Status()
 	}
 }
 
-// flushWatcher tells the instance that an answer is a stream.
-type flushWatcher struct {
+// beginWatcher tells the instance that an answer has begun, because a download or a stream may take long.
+type beginWatcher struct {
 	gin.ResponseWriter
 	app     *client.App
 	request *http.Request
 }
 
-func (w *flushWatcher) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *beginWatcher) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-func (w *flushWatcher) Flush() {
+func (w *beginWatcher) Write(b []byte) (int, error) {
+	w.app.NoteStream(w.request.Context())
+	return w.ResponseWriter.Write(b)
+}
+
+func (w *beginWatcher) WriteString(s string) (int, error) {
+	w.app.NoteStream(w.request.Context())
+	return w.ResponseWriter.WriteString(s)
+}
+
+func (w *beginWatcher) Flush() {
 	w.app.NoteStream(w.request.Context())
 	w.ResponseWriter.Flush()
 }

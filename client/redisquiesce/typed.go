@@ -58,7 +58,7 @@ type Typed[K comparable, V any] struct {
 //
 // NewTyped refuses a V that would not come back whole, such as one with an unexported field, unless you pass a [Codec]. A field of
 // type any may hold what JSON or a database driver produces. A field with the tag quiesce:"-" is never stored, and Get returns it
-// as zero. NewTyped also refuses a field that looks secret, such as PasswordHash, unless it has that tag, or quiesce:"include".
+// as zero, so such a value must not be saved back. NewTyped also refuses a field that looks secret, such as PasswordHash, unless it has that tag, or quiesce:"include".
 //
 // The result of load must depend on the key alone. If load reads other caches with its context, its value is invalidated with theirs.
 // What it reads in the caller's transaction is neither stored nor shared, see [Bypass]. If it uses replicas, it must heed [FromPrimary].

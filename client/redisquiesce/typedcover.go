@@ -73,6 +73,7 @@ func (t *Typed[K, V]) checkKeys(caches []declaration) {
 	if t.bound != nil {
 		t.bound.isUndeclared.Store(!t.isDeclared(caches))
 	}
+	t.noteInvalidator(caches)
 
 	for _, template := range t.o.dependsOn {
 		if problem := t.problemOf(template, caches, func(d declaration) bool { return d.names(template) }); problem != "" {
@@ -88,6 +89,16 @@ func (t *Typed[K, V]) checkKeys(caches []declaration) {
 }
 
 func (t *Typed[K, V]) isOwn(d declaration) bool { return slices.Contains(d.templates, t.template) }
+
+// noteInvalidator tells the instance whose repair invalidates all values of the cache: that of its own keys, or else of a dependency.
+func (t *Typed[K, V]) noteInvalidator(caches []declaration) {
+	for _, template := range append([]string{t.template}, t.o.dependsOn...) {
+		if at := slices.IndexFunc(caches, func(d declaration) bool { return d.Mode == modeInvalidate && d.names(template) }); at >= 0 {
+			t.cache.app.NoteTypedCache(caches[at].name)
+			return
+		}
+	}
+}
 
 // isDeclared reports whether the cluster knows any of the cache's keys. Until it does, the warnings of checkKeys say all that is needed.
 func (t *Typed[K, V]) isDeclared(caches []declaration) bool {
@@ -135,6 +146,7 @@ func (t *Typed[K, V]) noteTable(source string, table statement.Table) {
 	}
 
 	t.withDeclarations(func(caches []declaration) {
+		t.noteInvalidator(caches) // its keys may have been adopted after its start
 		switch {
 		case !t.isDeclared(caches): // a later load asks again
 			time.AfterFunc(askAgainAfter, func() {
@@ -143,7 +155,7 @@ func (t *Typed[K, V]) noteTable(source string, table statement.Table) {
 			})
 		case !t.covers(caches, table):
 			t.uncovered.Add(1)
-			t.warnOnce("a load reads a table whose changes remove none of its keys. "+adviceFor(source, table), "", "table", table.Name)
+			t.warnOnce("a load reads a table whose changes remove none of its keys. "+t.adviseOn(caches, source, table), "", "table", table.Name)
 		}
 	})
 }
@@ -156,9 +168,36 @@ func (t *Typed[K, V]) covers(caches []declaration, table statement.Table) bool {
 	return slices.ContainsFunc(caches, func(d declaration) bool { return d.follows(table) && slices.ContainsFunc(templates, d.names) })
 }
 
+// adviseOn returns the ways to cover a table, the most precise one first. Which one fits depends on how the table relates to the key, and
+// only the author of the loader knows that.
+func (t *Typed[K, V]) adviseOn(caches []declaration, source string, table statement.Table) string {
+	var ways []string
+	if at := slices.IndexFunc(caches, t.isOwn); at >= 0 {
+		if unnamed := keytemplate.WithColumnsNamed(t.template, "COLUMN"); unnamed != t.template {
+			ways = append(ways, fmt.Sprintf("If the table has the columns of the key, as a comment has the id of its post, adopt that key for it too, "+
+				"with its own name for each COLUMN: %s_of_%s: {%s, adopt: [%s]}", nameFor(table), caches[at].name, settingsFor(source, table), quoteYAML(unnamed)))
+		}
+		ways = append(ways, fmt.Sprintf("If the cached row refers to one of its rows, as an article does to its author, add this to the cache %s: parents: [%s]",
+			caches[at].name, quoteYAML(table.Name)))
+	}
+
+	if len(ways) == 0 {
+		return adviceFor(source, table)
+	}
+	return strings.Join(ways, " | ") + " | Otherwise each change of the table has to invalidate all values. " + adviceFor(source, table)
+}
+
 // adviceFor returns the advice to depend on a whole table. The text has no double quotes, which a log would escape.
 func adviceFor(source string, table statement.Table) string {
-	name := plainName(strings.TrimPrefix(table.Database+"."+table.Name, "."))
+	return fmt.Sprintf("Pass redisquiesce.DependsOn(`any:%s`) to NewTyped, add this line under caches in your Quiesce file unless it is there, "+
+		"and run quiesce apply: any_%[1]s: {%s, adopt: ['any:%[1]s']}", nameFor(table), settingsFor(source, table))
+}
+
+func nameFor(table statement.Table) string {
+	return plainName(strings.TrimPrefix(table.Database+"."+table.Name, "."))
+}
+
+func settingsFor(source string, table statement.Table) string {
 	settings := "table: " + quoteYAML(table.Name)
 	if table.Database != "" {
 		settings = "database: " + quoteYAML(table.Database) + ", " + settings
@@ -166,8 +205,7 @@ func adviceFor(source string, table statement.Table) string {
 	if source != "" {
 		settings = "source: " + quoteYAML(source) + ", " + settings
 	}
-	return fmt.Sprintf("Pass redisquiesce.DependsOn(`any:%s`) to NewTyped, add this line under caches in your Quiesce file unless it is there, "+
-		"and run quiesce apply: any_%[1]s: {%s, adopt: ['any:%[1]s']}", name, settings)
+	return settings
 }
 
 var notPlain = regexp.MustCompile(`[^a-z0-9_]+`)

@@ -27,8 +27,9 @@ func refuseSecrets(value reflect.Type, isInKey func(index []int) bool) error {
 	if len(s.found) == 0 {
 		return nil
 	}
-	return fmt.Errorf(`a field that looks secret would be copied to Redis: %s. Leave it out with the tag quiesce:"-", so that Get returns it `+
-		`as zero, or cache it with the tag quiesce:"include"`, strings.Join(s.found, ", "))
+	return fmt.Errorf(`a field that looks secret would be copied to Redis: %s. Cache a struct that lacks the field. `+
+		`Or leave it out with the tag quiesce:"-", but then never save a cached value back to MySQL, because Get returns the field as zero, and `+
+		`saving would erase it. To cache the field, use the tag quiesce:"include"`, strings.Join(s.found, ", "))
 }
 
 // secretSearch walks the fields that the codec stores.

@@ -103,6 +103,8 @@ func standsStill(p api.Reconciliation) string {
 		return ""
 	case p.Progress.Throttled != "":
 		return "throttled: " + p.Progress.Throttled
+	case p.Progress.Waiting == waitConfirming && p.Mode == api.ReconciliationInvalidate: // it may have compared none of them
+		return "checking " + text.Count(uint64(max(p.Progress.Open, 0)), "key") + " again"
 	case p.Progress.Waiting == waitConfirming:
 		return "confirming " + differencesText(uint64(max(p.Progress.Open, 0)))
 	case p.Progress.Waiting != "":
@@ -117,7 +119,9 @@ func reconciliationSteps(p api.Reconciliation) string {
 	if p.State == api.ReconciliationRunning && p.Percent > 0 && p.Percent < 100 {
 		line = fmt.Sprintf(", %d%%", int(p.Percent)/10*10)
 	}
-	if n := foundIn(p); n > 0 {
+	if hasOnlyInvalidated(p) {
+		line += ", " + uncheckedText(p)
+	} else if n := foundIn(p); n > 0 {
 		line += ", " + differencesText(n)
 	}
 	return line
@@ -184,6 +188,13 @@ func comparedCounts(p api.Reconciliation) api.ReconciliationCounts {
 	c := p.Counts
 	c.Stale, c.Differences = c.Stale-min(c.Stale, p.UncheckedRows), c.Differences-min(c.Differences, p.UncheckedRows)
 	return c
+}
+
+// hasOnlyInvalidated reports whether a repair has removed keys that only the application can read, and has found no wrong value. That is
+// what it was asked to do, and such keys need no row either.
+func hasOnlyInvalidated(p api.Reconciliation) bool {
+	isRepair := p.Mode != api.ReconciliationDryRun && p.State != api.ReconciliationAwaitingApproval
+	return isRepair && p.UncheckedKeys > 0 && comparedCounts(p).Differences+p.Counts.NotComparable == 0
 }
 
 func uncheckedText(p api.Reconciliation) string {
@@ -489,7 +500,9 @@ func (c *cli) concludeReconciliation(r reconciliationReport, cache string) error
 	err := c.show(r, func(w io.Writer) {
 		fmt.Fprintln(w)
 		writeReconciliation(w, r.Reconciliation)
-		writeFound(w, r, differencesShown)
+		if !hasOnlyInvalidated(r.Reconciliation) {
+			writeFound(w, r, differencesShown)
+		}
 		writeNotComparable(w, r.Reconciliation.NotComparable)
 	})
 	if err != nil {
@@ -517,6 +530,8 @@ func reconciliationVerdict(p api.Reconciliation, cache string) error {
 		return unlessClean(p, cache)
 	case p.ID == 0:
 		return &exitError{exitDivergent, errors.New(differencesText(found))}
+	case hasOnlyInvalidated(p):
+		return nil
 	case p.UncheckedKeys > 0:
 		return &exitError{exitDivergent, fmt.Errorf("%s, because only the application can read their values", uncheckedText(p))}
 	case p.Mode == api.ReconciliationDryRun:

@@ -29,7 +29,7 @@ adopted cache needs no approval for the keys that it owns, and a cache that Quie
 The repair also waits after 1,000 repairs or 1% of the rows, whichever is more. It runs in the cluster, so Ctrl-C ends only
 this command.
 
-Exit codes: 0 nothing differed or only prefixes were emptied, 65 rows differed or the repair awaits approval, 66 there
+Exit codes: 0 nothing differed, or keys were only invalidated, 65 rows differed or the repair awaits approval, 66 there
 was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 		Example: "  quiesce cache repair orders --dry-run\n  quiesce cache repair orders",
 		Args:    takes(cobra.ExactArgs(1)),
@@ -46,7 +46,7 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 			if ask.DryRun || noWait || (err != nil && !foundNothing) {
 				return err
 			}
-			return c.awaitPrefixes(cmd.Context(), args[0], err)
+			return c.concludeRepair(cmd.Context(), args[0], err)
 		},
 	}
 
@@ -92,13 +92,19 @@ func (c *cli) offerRepair(ctx context.Context, plan api.CachePlan, yes bool) err
 	return c.startReconciliation(ctx, cachePath(plan.Name)+"/repair", api.RepairCache{}, true)
 }
 
-// awaitPrefixes returns the result of a repair, unless the cache has prefixes. Their keys are never compared, so it waits for their
-// removal instead.
-func (c *cli) awaitPrefixes(ctx context.Context, name string, result error) error {
+// concludeRepair returns the result of a repair. The keys under prefixes are never compared, so it waits for their removal instead.
+// If Quiesce cannot read the values of a cache, having none to invalidate is a success too.
+func (c *cli) concludeRepair(ctx context.Context, name string, result error) error {
 	spec, err := c.declaredSpec(ctx, name)
-	if err != nil || spec == nil || len(spec.Prefixes) == 0 {
+	switch {
+	case err != nil || spec == nil:
 		return result // a token that may repair the cache need not see its mapping
+	case len(spec.Prefixes) == 0 && spec.HasValues():
+		return result
+	case len(spec.Prefixes) == 0:
+		return nil
 	}
+
 	if _, err := c.awaitCache(ctx, name, time.Now(), cacheFillMax); err != nil {
 		return err
 	}

@@ -194,8 +194,15 @@ func (c *cli) rolloutVerdict(ctx context.Context, p api.Rollout) (bool, error) {
 		var why api.Why
 		about := withQuery("/v1/why", url.Values{"about": {fmt.Sprint("rollout/", p.ID)}})
 		_ = c.call(ctx, http.MethodGet, about, nil, &why) // without an answer, only its advice is missing
-		return true, advise(&exitError{exitFailed, fmt.Errorf("rollout %d failed: %s", p.ID, orDash(p.Why))},
-			"%s", strings.TrimSpace(fmt.Sprintf("quiesce rollout show %d shows each instance. %s", p.ID, why.Next)))
+		for _, more := range why.Children {
+			c.say(more.Text + " " + more.Next)
+		}
+
+		advice := fmt.Sprintf("quiesce rollout show %d shows each instance", p.ID)
+		if why.Next != "" {
+			advice += ". " + why.Next
+		}
+		return true, advise(&exitError{exitFailed, fmt.Errorf("rollout %d failed: %s", p.ID, orDash(p.Why))}, "%s", advice)
 	case api.RolloutCancelled:
 		return true, &exitError{exitUndone, fmt.Errorf("rollout %d was cancelled: %s", p.ID, orDash(p.Why))}
 	}

@@ -137,7 +137,7 @@ func start(t *testing.T, m *memory, hooks ...Hook) {
 	t.Helper()
 	cfg := Default(hooks...)
 	cfg.Every, cfg.Repeat, cfg.RetryMin, cfg.RetryMax = 5*time.Millisecond, 20*time.Millisecond, 5*time.Millisecond, 20*time.Millisecond
-	task, err := New(cfg, m, m, m.transactions, m.outageOf, "n1", slog.New(slog.DiscardHandler))
+	task, err := New(cfg, m, m, m.transactions, m.reports(), "n1", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -292,4 +292,8 @@ func TestHook_RefusesWhatCannotWork(t *testing.T) {
 	if got := (Hook{URL: "https://user:secret@host/path?token=x"}).String(); got != "https://host" {
 		t.Errorf("%q", got)
 	}
+}
+
+func (m *memory) reports() Reports {
+	return Reports{Outage: m.outageOf, FailingJobs: func(*fsm.State, string) []api.Job { return nil }}
 }

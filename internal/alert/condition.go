@@ -18,8 +18,9 @@ type Notice struct {
 	Kind           Kind           `json:"kind"`
 	State          State          `json:"state"`
 	Mapping        string         `json:"mapping"`
-	Service        string         `json:"service,omitempty"` // only with CrashLoop, Outage and Rollout
-	Source         string         `json:"source,omitempty"`  // only with Blocker
+	Service        string         `json:"service,omitempty"` // only with CrashLoop, Outage, Rollout and Job
+	Job            string         `json:"job,omitempty"`
+	Source         string         `json:"source,omitempty"` // only with Blocker
 	Cluster        string         `json:"cluster"`
 	Node           string         `json:"node"` // that sends the notice
 	At             time.Time      `json:"at"`   // wall clock of that node
@@ -52,10 +53,13 @@ const (
 // subject identifies a condition.
 type subject struct {
 	kind Kind
-	name string // of a mapping, a service or a source
+	name string // of a mapping, a service, a job or a source
 }
 
 func (n Notice) subject() subject {
+	if n.Kind == Job {
+		return subject{Job, n.Service + " " + n.Job}
+	}
 	return subject{n.Kind, cmp.Or(n.group, n.Mapping, n.Service, n.Source)}
 }
 
@@ -107,12 +111,24 @@ func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice 
 	return found
 }
 
-// addOutages adds the services that fail most of their requests.
-func addOutages(found map[subject]Notice, s *fsm.State, now uint64, outageOf Outages) {
+// Reports has what the instances have told this node in their keepalives.
+type Reports struct {
+	// Outage returns the recent requests of a service if it fails most of them at some cluster time, and otherwise nil.
+	Outage func(service string, now uint64) *api.RequestCount
+
+	FailingJobs func(s *fsm.State, service string) []api.Job
+}
+
+// addReported adds the services that fail most of their requests, and the jobs that fail.
+func addReported(found map[subject]Notice, s *fsm.State, now uint64, reports Reports) {
 	s.Services("", func(v fsm.Service) bool {
-		if recent := outageOf(v.Name, now); recent != nil {
+		if recent := reports.Outage(v.Name, now); recent != nil {
 			why := api.Why{Text: explain.Outage(v.Name, *recent).Text}
 			found[subject{Outage, v.Name}] = Notice{Kind: Outage, State: Firing, Service: v.Name, why: why}
+		}
+		for _, job := range reports.FailingJobs(s, v.Name) {
+			n := Notice{Kind: Job, State: Firing, Service: v.Name, Job: job.Name, Cause: job.Result, why: explain.FailingJob(v.Name, job)}
+			found[n.subject()] = n
 		}
 		return true
 	})

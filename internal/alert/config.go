@@ -22,11 +22,12 @@ const (
 	CrashLoop Kind = "crash_loop"           // the instances of a service die again and again
 	Outage    Kind = "service_outage"       // a service has failed most of its requests for a minute
 	Rollout   Kind = "rollout_failed"       // the latest rollout of a service has failed
+	Job       Kind = "job_failed"           // the last run of a scheduled job has failed, or is overdue
 	Blocker   Kind = "blocking_transaction" // sessions of a source have waited long for a lock
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{DeadLetter, Lag, Need, Divergence, AwaitingApproval, Cache, CrashLoop, Outage, Rollout, Blocker}
+var Kinds = []Kind{DeadLetter, Lag, Need, Divergence, AwaitingApproval, Cache, CrashLoop, Outage, Rollout, Job, Blocker}
 
 // HooksMax is the largest number of hooks.
 const HooksMax = 16

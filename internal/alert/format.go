@@ -49,7 +49,8 @@ type postableAlert struct {
 
 var alertNames = map[Kind]string{DeadLetter: "QuiesceDeadLetter", Lag: "QuiesceLag", Need: "QuiesceNeedsReconciliation",
 	Divergence: "QuiesceDivergence", AwaitingApproval: "QuiesceAwaitingApproval", Cache: "QuiesceCache",
-	CrashLoop: "QuiesceCrashLoop", Outage: "QuiesceServiceOutage", Rollout: "QuiesceRolloutFailed", Blocker: "QuiesceBlockingTransaction"}
+	CrashLoop: "QuiesceCrashLoop", Outage: "QuiesceServiceOutage", Rollout: "QuiesceRolloutFailed", Job: "QuiesceJobFailed",
+	Blocker: "QuiesceBlockingTransaction"}
 
 // clockSkewMax is how far the leader's clock may be ahead of Alertmanager's.
 const clockSkewMax = 5 * time.Second
@@ -57,7 +58,7 @@ const clockSkewMax = 5 * time.Second
 func alertOf(n Notice, valid time.Duration) postableAlert {
 	a := postableAlert{
 		Labels: map[string]string{"alertname": alertNames[n.Kind], "severity": "warning", "cluster_id": n.Cluster, "mapping": n.Mapping,
-			"service": n.Service, "source": n.Source},
+			"service": n.Service, "job_name": n.Job, "source": n.Source},
 		Annotations: map[string]string{"summary": n.Text},
 		StartsAt:    n.began.UTC(),
 		EndsAt:      n.At.Add(-clockSkewMax), // an end in the future of Alertmanager's clock would keep the alert firing
@@ -75,7 +76,7 @@ func alertOf(n Notice, valid time.Duration) postableAlert {
 func (n Notice) sentence() string {
 	var what, next string
 	switch n.Kind {
-	case CrashLoop, Outage, Rollout, Blocker:
+	case CrashLoop, Outage, Rollout, Job, Blocker:
 		switch {
 		case n.State == Resolved:
 			return "Resolved: " + n.why.Text

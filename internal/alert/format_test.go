@@ -86,7 +86,7 @@ func TestPost_NamesTheKindOfFailureButNotTheAddress(t *testing.T) {
 		if cfg.AnswerTimeout = patience; url == hangs.URL {
 			cfg.AnswerTimeout = time.Millisecond
 		}
-		task, err := New(cfg, newMemory(t), nil, nil, nil, "n1", slog.New(slog.DiscardHandler))
+		task, err := New(cfg, newMemory(t), nil, nil, Reports{}, "n1", slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -22,7 +22,7 @@ type Task struct {
 	log     leader.Log
 	caches  Caches
 	watch   Transactions
-	outages Outages
+	reports Reports
 	node    string
 	logger  *slog.Logger
 	client  *http.Client
@@ -31,15 +31,12 @@ type Task struct {
 // Transactions returns the long transactions that the leader sees.
 type Transactions func(context.Context) api.Transactions
 
-// Outages returns the recent requests of a service if it fails most of them at some cluster time, and otherwise nil.
-type Outages func(service string, now uint64) *api.RequestCount
-
 // New checks the configuration; the error wraps [ErrConfig].
-func New(cfg Config, log leader.Log, caches Caches, watch Transactions, outages Outages, node string, logger *slog.Logger) (*Task, error) {
+func New(cfg Config, log leader.Log, caches Caches, watch Transactions, reports Reports, node string, logger *slog.Logger) (*Task, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Task{cfg: cfg, log: log, caches: caches, watch: watch, outages: outages, node: node, logger: logger, client: &http.Client{
+	return &Task{cfg: cfg, log: log, caches: caches, watch: watch, reports: reports, node: node, logger: logger, client: &http.Client{
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 1, IdleConnTimeout: time.Minute, DisableCompression: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
@@ -73,7 +70,7 @@ func (t *Task) Run(ctx context.Context) error {
 		at := t.log.Now()
 		t.log.View(func(s *fsm.State) {
 			now = conditions(s, at, least)
-			addOutages(now, s, at, t.outages)
+			addReported(now, s, at, t.reports)
 			earlier.keep(s, now)
 		})
 		wrong = wrong.observe(t.caches.Status(""), now)

@@ -20,7 +20,7 @@ func TestTask_LagGrowsWhileNothingIsLogged(t *testing.T) {
 	t.Parallel()
 	m, r := newMemory(t), newReceiver(t, "")
 	m.Must(t, fsm.EnqueueEvents{Events: []fsm.RowRef{row(1)}})
-	task, err := New(Default(Hook{URL: r.URL}), idle{m}, m, m.transactions, m.outageOf, "n1", slog.New(slog.DiscardHandler))
+	task, err := New(Default(Hook{URL: r.URL}), idle{m}, m, m.transactions, m.reports(), "n1", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ type usual struct {
 	// have come from its host or from a client, and a new instance may have taken those over.
 	inheritedErrors float64
 
-	slowestMs    uint64
+	slowestMs    uint64 // 0 if unknown
 	isBackground bool
 	mayHang      bool // a lack of answers may mean that its requests hang
 }
@@ -84,6 +84,7 @@ func (b *Baseline) add(name string, route *Route, addCounts func(*usual)) {
 	u.isBackground = route.IsBackground
 	addCounts(u)
 	if !route.IsBackground {
+		b.sum.slowestMs = max(b.sum.slowestMs, route.SlowestMs)
 		addCounts(&b.sum)
 	}
 }
@@ -126,8 +127,28 @@ func (u *usual) rateAt(second int64, ownRequests float64) (rate float64, isCompa
 	// recent ones show it for few requests.
 	last := u.predecessor.since(u.predecessor.Last - recentSeconds).total()
 	rate = max(last.rate(), present.rate(), since(recentSeconds).rate(), since(usualSeconds).likelyRate())
+	return rate + u.inheritedErrors/max(1, ownRequests), true
+}
 
-	// Errors must also be more each second. A new instance may so far have only the crawlers, or have answered only what fails at once.
+// rateWithoutSuccesses returns the share of errors of an instance that has the former release's errors each second, and lacks its
+// successes. A new instance may so far have only the crawlers, which are spread over all instances alike. Or it may have answered only those
+// long polls that fail at once.
+func (u *usual) rateWithoutSuccesses(second int64, ownRequests, ownErrors float64) float64 {
+	const longPollMs = 5_000
 	_, errors := u.perSecond(second)
-	return max(rate, errors/ownRequests) + u.inheritedErrors/max(1, ownRequests), true
+	mayBeCrawlers := ownErrors >= errors/2
+	mayBeLongPolls := u.slowestMs == 0 || u.slowestMs >= longPollMs
+	if ownRequests > 0 && (mayBeCrawlers || mayBeLongPolls) {
+		return errors / ownRequests
+	}
+	return 0
+}
+
+// requestsSince returns how many requests one outdated instance has answered in some seconds.
+func (u *usual) requestsSince(from, now int64) float64 {
+	if u.instances == 0 {
+		requests, _ := u.perSecond(now)
+		return requests * float64(now-from)
+	}
+	return float64(u.serving.between(from, now).Requests) / float64(u.instances)
 }

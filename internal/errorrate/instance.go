@@ -15,8 +15,9 @@ type instance struct {
 	offset                   int64 // from its clock to the cluster's
 }
 
-// store adds the seconds that the instance has not reported before. It returns them, with the requests that hang as errors.
-func (own *instance) store(now int64, report api.RequestsBySecond) (added Series) {
+// store adds the seconds that the instance has not reported before. It returns them, with the requests that hang as errors, and
+// their sum with all requests that got no answer.
+func (own *instance) store(now int64, report api.RequestsBySecond) (added Series, sum Count) {
 	// The last second of a report has just ended. The report that has arrived soonest shows best when that was.
 	last := int64(report.Last)
 	offset := now - 1 - last
@@ -33,11 +34,12 @@ func (own *instance) store(now int64, report api.RequestsBySecond) (added Series
 	added = unseen(&report.CountsBySecond, own.reported)
 	own.total.All.addAll(added)
 	own.total.OneConnection.addAll(unseen(report.OneConnection, own.reported))
+	answered, reportedBefore := added.total(), own.reported
 	added.addAll(unseen(&api.CountsBySecond{Requests: report.Hung, Errors: report.Hung}, own.reported))
 	own.reported = max(own.reported, last)
 
 	if report.Routes == nil {
-		return added
+		return added, added.total()
 	}
 	if own.routes == nil {
 		own.routes, own.routesReported = Routes{}, -api.CountedSecondsMax
@@ -45,7 +47,12 @@ func (own *instance) store(now int64, report api.RequestsBySecond) (added Series
 	for _, route := range own.routes {
 		route.Waiting, route.WaitingMs = 0, 0
 	}
+
+	var failed uint64 // on the routes, which also count the requests without an answer
 	for _, counts := range report.Routes {
+		if !counts.Background {
+			failed += unseen(&counts.CountsBySecond, reportedBefore).total().Errors
+		}
 		if own.routes[counts.Name] == nil && len(own.routes) >= api.RoutesMax {
 			continue
 		}
@@ -57,7 +64,21 @@ func (own *instance) store(now int64, report api.RequestsBySecond) (added Series
 		route.SlowestMs = max(route.SlowestMs, counts.SlowestMs)
 	}
 	own.routesReported = max(own.routesReported, last)
-	return added
+
+	unanswered := failed - min(failed, answered.Errors)
+	return added, answered.plus(Count{Requests: unanswered, Errors: unanswered})
+}
+
+// losesManyCallers reports whether a tenth of the instance's requests since some second got no answer, as with long polls that their
+// clients abandon. Other errors can hide among those.
+func (own *instance) losesManyCallers(since int64) bool {
+	var sum Count
+	for _, route := range own.routes {
+		if !route.IsBackground {
+			sum = sum.plus(route.All.since(since).total())
+		}
+	}
+	return sum.Errors > own.total.All.since(since).total().Errors+sum.Requests/10
 }
 
 // seriesOf converts counts whose lists are equally long. They may be nil.

@@ -11,17 +11,27 @@ import "math"
 // CUSUM test. One second can add only a limited weight, however many requests it has.
 //
 // For example, the former release has no errors. A second with 3 errors in 10 requests then adds the limit of 2, a second with 1 error
-// adds 0.8, and one without errors takes 1.3 away. So two bad seconds raise a doubt. During the first half minute, the sum stays so far
-// below a verdict that it takes three more.
+// adds 0.8, and one without errors takes 1.3 away. So two bad seconds raise a doubt. A verdict needs seven, of which three must come more
+// than half a minute after the first.
 const (
 	secondWeightMax = 2
 	doubtWeight     = 2.5
-	earlyWeightMax  = 7.5
 	verdictWeight   = 12
+	lateWeight      = 4.5
 	patienceSeconds = 30
 
-	// A route has recovered when it has answered without an error in so many seconds, or has had no error at all for so long.
-	cleanSeconds, quietSeconds = 5, 20
+	// The sum has a limit too. It bridges a pause of some seconds between long spells of errors.
+	weightMax = 20
+
+	// A route has recovered when it has had no error for so long, and has answered in so many of those seconds.
+	recoverySeconds, cleanSecondsMin = 15, 3
+
+	// A quiet route may get no request to show that. A busy one gets none if a load balancer has ejected the instance for its errors,
+	// and is then given so long to come back.
+	quietSeconds, ejectedSeconds = 20, 55
+
+	// A route may lack fewer requests than these by chance.
+	missedRequestsMin = 10
 
 	// A good release may have a quarter more errors than the former one, and in any case 2 %.
 	toleratedFactor = 1.25
@@ -127,17 +137,13 @@ func Judge(e Evidence) (worst Verdict) {
 // hasRenamedRoutes reports whether the requests to routes that the former release lacks take the place of others, as after a change of
 // the router. Otherwise they come on top, as from a bot, and nothing tells how the former release would answer them.
 func (e Evidence) hasRenamedRoutes(unknown Series) bool {
-	const missedMin = 10 // a quiet route may lack fewer requests by chance
 	var missed float64
 	for name, former := range e.Former.routes {
-		if e.New[name] != nil || former.isBackground {
-			continue
-		}
-		if requests, _ := former.perSecond(e.Now); requests*float64(e.Now-e.Since) >= missedMin {
-			missed += requests * float64(e.Now-e.Since)
+		if e.New[name] == nil && !former.isBackground {
+			missed += former.requestsSince(e.Since, e.Now)
 		}
 	}
-	return missed > restShareMin*float64(unknown.total().Requests)
+	return missed >= max(missedRequestsMin, float64(unknown.total().Requests)/2)
 }
 
 // withoutScanner leaves out one connection with errors if it comes on top of the route's usual traffic, as a scanner or a broken client
@@ -164,17 +170,39 @@ func withoutScanner(own, oneConnection Series, former *usual) Series {
 
 // judgeErrors weighs the seconds of one route. The former release has at least the given share of errors.
 func (e Evidence) judgeErrors(route string, own Series, former *usual, formerRateMin float64) Verdict {
-	if own.since(e.Now-quietSeconds).total().Errors == 0 {
+	s := e.weighSeconds(own, former, formerRateMin)
+	if s.weight < doubtWeight {
 		return Verdict{}
 	}
-	from := max(e.Since, e.Now-usualSeconds)
-	ownRequests := float64(own.since(from).total().Requests) / float64(max(1, e.Now-from))
 
-	var weight float64
-	var worseSince, clean int64
+	isEjected := own.since(s.lastErrorAt+1).total().Requests == 0 && former.requestsSince(s.lastErrorAt+1, e.Now) >= missedRequestsMin
+	if e.Now-s.lastErrorAt > quietSeconds && !isEjected {
+		return Verdict{}
+	}
+
+	hasLasted := e.IsUrgent || s.late > lateWeight || (isEjected && e.Now-s.since >= ejectedSeconds)
+	return Verdict{IsInDoubt: true, IsWorse: s.weight > verdictWeight && hasLasted, Route: route,
+		New: own.since(s.since).total(), Former: former.between(s.since, e.Now)}
+}
+
+// spell describes the time since a route's weight was last zero.
+type spell struct {
+	since, lastErrorAt int64
+	weight             float64
+	late               float64 // the weight of only the seconds after patienceSeconds
+	cleanSeconds       int     // with requests, since the last error
+}
+
+func (e Evidence) weighSeconds(own Series, former *usual, formerRateMin float64) (s spell) {
+	if own.total().Errors == 0 {
+		return s
+	}
+	from := max(e.Since, e.Now-usualSeconds)
+	ownRequests, ownErrors := own.since(from).total().per(e.Now - from)
+
 	for i, count := range own.Counts {
 		second := own.first() + int64(i)
-		isHarmless := weight == 0 && count.Errors == 0
+		isHarmless := s.weight == 0 && count.Errors == 0
 		if count.Requests == 0 || isHarmless {
 			continue
 		}
@@ -182,28 +210,35 @@ func (e Evidence) judgeErrors(route string, own Series, former *usual, formerRat
 		if !isComparable {
 			continue
 		}
+		if !e.IsUrgent {
+			formerRate = max(formerRate, formerRateMin, former.rateWithoutSuccesses(second, ownRequests, ownErrors))
+		}
+		s.add(second, count, weigh(count, formerRate), e.IsUrgent)
+	}
+	return s
+}
 
-		if weight == 0 {
-			worseSince = second
-		}
-		weight = max(0, weight+min(secondWeightMax, weigh(count, max(formerRate, formerRateMin))))
-		if second-worseSince < patienceSeconds && !e.IsUrgent {
-			weight = min(weight, earlyWeightMax)
-		}
-
-		if clean++; count.Errors > 0 {
-			clean = 0
-		}
-		if clean >= cleanSeconds {
-			weight = 0
-		}
+func (s *spell) add(second int64, count Count, weight float64, isUrgent bool) {
+	if s.weight == 0 {
+		*s = spell{since: second}
 	}
 
-	if weight < doubtWeight {
-		return Verdict{}
+	// A verdict that needs only seven seconds must forget a burst at once, or two of them would be enough.
+	weight = min(weight, secondWeightMax)
+	if !isUrgent {
+		weight = max(weight, -secondWeightMax)
 	}
-	return Verdict{IsInDoubt: true, IsWorse: weight > verdictWeight, Route: route,
-		New: own.since(worseSince).total(), Former: former.between(worseSince, e.Now)}
+	s.weight = min(max(0, s.weight+weight), weightMax)
+	if second-s.since >= patienceSeconds {
+		s.late = min(max(0, s.late+weight), weightMax)
+	}
+
+	if s.cleanSeconds++; count.Errors > 0 {
+		s.lastErrorAt, s.cleanSeconds = second, 0
+	}
+	if second-s.lastErrorAt >= recoverySeconds && s.cleanSeconds >= cleanSecondsMin {
+		s.weight = 0
+	}
 }
 
 func judgeStall(name string, route *Route, former *usual) Verdict {

@@ -42,6 +42,15 @@ func spread(n int, fails bool) Routes {
 	return routes
 }
 
+// withIDs returns an instance with a route for each of its 40 requests.
+func withIDs(prefix string, errors uint64) Routes {
+	routes := Routes{}
+	for i := range 40 {
+		routes[fmt.Sprint(prefix, i)] = &Route{All: until100(seconds(1, 1, errors), seconds(i, 0, 0))}
+	}
+	return routes
+}
+
 func TestJudge_TellsABadReleaseFromItsHarmlessTwins(t *testing.T) {
 	const goesOn, waits, fails, notJudged = "goes on", "waits", "fails", "is not judged"
 	good, fresh := home(seconds(100, 10, 0)), home(seconds(40, 10, 0))
@@ -71,9 +80,16 @@ func TestJudge_TellsABadReleaseFromItsHarmlessTwins(t *testing.T) {
 		{"it fails a tenth, on ten quiet routes", spread(45, true), two(spread(100, false)), fails},
 		{"a quiet route always fails", with(home(seconds(40, 100, 0)), "POST /pay", broken), two(with(good, "POST /pay", quiet)), fails},
 		{"it begins to fail after a minute", home(seconds(60, 10, 0), seconds(33, 10, 5)), healthy, fails},
-		{"it has recovered", home(seconds(25, 1, 1), seconds(5, 1, 0)), healthy, goesOn},
-		{"it has recovered, and fails once more", home(seconds(25, 1, 1), seconds(9, 1, 0), seconds(1, 1, 1)), healthy, goesOn},
-		{"nobody has asked since its warm-up", home(seconds(10, 1, 1), seconds(25, 0, 0)), healthy, goesOn},
+		{"it has recovered", home(seconds(25, 1, 1), seconds(15, 1, 0)), healthy, goesOn},
+		{"it has recovered, and fails once more", home(seconds(25, 1, 1), seconds(15, 1, 0), seconds(1, 1, 1)), healthy, goesOn},
+		{"nobody has asked since its warm-up", home(seconds(10, 1, 1), seconds(25, 0, 0)), two(home(seconds(60, 1, 0), seconds(40, 0, 0))), goesOn},
+		{"a load balancer has ejected it", home(seconds(10, 10, 10), seconds(30, 0, 0)), healthy, waits},
+		{"it stays ejected", home(seconds(10, 10, 10), seconds(50, 0, 0)), healthy, fails},
+		{"it serves after an ejection", home(seconds(10, 10, 10), seconds(30, 0, 0), seconds(3, 10, 0)), healthy, goesOn},
+		{"it fails in spells", home(slices.Repeat(slices.Concat(seconds(12, 10, 10), seconds(8, 10, 0)), 2), seconds(4, 10, 10)), healthy, fails},
+		{"it is between two spells", home(seconds(12, 10, 10), seconds(8, 10, 0)), healthy, waits},
+		{"it fails one request in six, of one a second", home(slices.Repeat(slices.Concat(seconds(5, 1, 0), seconds(1, 1, 1)), 11)), healthy, fails},
+		{"it fails all of a small share, where 5 % are usual", home(seconds(40, 3, 3)), two(home(seconds(100, 200, 10))), fails},
 		{"it fails 1 % of heavy traffic", home(seconds(60, 1000, 10)), healthy, goesOn},
 		{"all instances always fail 3 %", home(seconds(60, 100, 3)), two(home(seconds(100, 100, 3))), goesOn},
 		{"it fails a third where 3 % are usual", home(seconds(33, 30, 10)), two(home(seconds(100, 33, 1))), fails},
@@ -90,6 +106,7 @@ func TestJudge_TellsABadReleaseFromItsHarmlessTwins(t *testing.T) {
 		{"it is asked more often for a route that is broken everywhere", with(fresh, "GET /old", Route{All: until100(seconds(40, 30, 30))}),
 			two(with(good, "GET /old", Route{All: until100(seconds(100, 1, 1))})), goesOn},
 		{"a renamed route fails", with(fresh, "POST /pay/{order}", broken), two(with(good, "POST /pay/{id}", quiet)), fails},
+		{"its routes have ids, and all fail", withIDs("new", 1), two(withIDs("former", 0)), fails},
 		{"the former release has answered only 404", home(seconds(40, 10, 10)), two(Routes{}), notJudged},
 		{"a scanner calls it", Routes{"GET /": {All: until100(seconds(40, 30, 20)), OneConnection: until100(seconds(39, 20, 20))}}, healthy, goesOn},
 		{"it fails what a proxy sends, and answers pings", Routes{"GET /": {All: until100(seconds(40, 10, 8)), OneConnection: until100(seconds(39, 8, 8))}}, healthy, fails},

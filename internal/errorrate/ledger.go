@@ -87,10 +87,11 @@ func (l *Ledger) Note(state *fsm.State, nowMs uint64, v fsm.Instance, report *ap
 	now := int64(nowMs / 1000)
 	l.sweep(state, now)
 
-	var added Series
+	var added Count
 	if report != nil {
-		added = entry(&l.instances, v.ID).store(now, *report)
-		entry(&l.services, v.Service).addAll(added)
+		var seconds Series
+		seconds, added = entry(&l.instances, v.ID).store(now, *report)
+		entry(&l.services, v.Service).addAll(seconds)
 	}
 
 	trial, isInRollout := state.TrialOf(v)
@@ -100,10 +101,10 @@ func (l *Ledger) Note(state *fsm.State, nowMs uint64, v fsm.Instance, report *ap
 	s := entry(&l.steps, stepKey{trial.Rollout, v.Service})
 	found := Finding{Rollout: trial.Rollout}
 	if trial.IsNew {
-		s.New = s.New.plus(added.total())
+		s.New = s.New.plus(added)
 		found.Verdict = l.judge(now, s, v.ID, trial)
 	} else {
-		s.Former = s.Former.plus(added.total())
+		s.Former = s.Former.plus(added)
 	}
 
 	found.Action = s.decide(nowMs, found.Verdict, trial)
@@ -125,14 +126,25 @@ func (l *Ledger) judge(now int64, s *step, id string, trial fsm.Trial) Verdict {
 	if s.baselineAt != now {
 		s.baselines, s.baselineAt = map[bool]*Baseline{}, now
 	}
-	if s.baselines[byRoute] == nil && hasPredecessor {
-		s.baselines[byRoute] = BaselineOfPredecessor(serving[0].compared(byRoute))
-	} else if s.baselines[byRoute] == nil {
-		s.baselines[byRoute] = NewBaseline(comparedOf(serving, byRoute), comparedOf(stopped, byRoute))
+	since := int64(trial.Since / 1000)
+	judge := func(byRoute bool) Verdict {
+		if s.baselines[byRoute] == nil && hasPredecessor {
+			s.baselines[byRoute] = BaselineOfPredecessor(serving[0].compared(byRoute))
+		} else if s.baselines[byRoute] == nil {
+			s.baselines[byRoute] = NewBaseline(comparedOf(serving, byRoute), comparedOf(stopped, byRoute))
+		}
+
+		verdict := Judge(Evidence{Since: since, Now: now, New: own.compared(byRoute), Former: s.baselines[byRoute], IsUrgent: !trial.MayHold})
+		s.isJudged = s.isJudged || verdict.IsJudged
+		return verdict
 	}
 
-	verdict := Judge(Evidence{Since: int64(trial.Since / 1000), Now: now, New: own.compared(byRoute), Former: s.baselines[byRoute], IsUrgent: !trial.MayHold})
-	s.isJudged = s.isJudged || verdict.IsJudged
+	verdict := judge(byRoute)
+	if byRoute && !verdict.IsWorse && own.losesManyCallers(since) {
+		if ofAnswers := judge(false); ofAnswers.IsWorse || !verdict.IsInDoubt {
+			return ofAnswers
+		}
+	}
 	return verdict
 }
 
@@ -200,12 +212,13 @@ func (l *Ledger) sweep(state *fsm.State, now int64) {
 	})
 }
 
-// Figures returns the requests of a step of a rollout. It returns false unless this node has judged one of the new instances.
+// Figures returns the requests of a step of a rollout. It returns false unless this node has judged one of the new instances, or
+// knows of their errors.
 func (l *Ledger) Figures(rollout uint64, service string) (Figures, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s := l.steps[stepKey{rollout, service}]; s != nil {
-		return s.Figures, s.isJudged
+		return s.Figures, s.isJudged || s.New.Errors > 0
 	}
 	return Figures{}, false
 }

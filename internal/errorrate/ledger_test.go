@@ -117,7 +117,7 @@ func TestLedger_HoldsARolloutForAsLongAsItsDoubtLasts(t *testing.T) {
 		}
 
 		f.failed["a-2"] = 0
-		if isWorse := f.serve(8); isWorse || f.isHeld() {
+		if isWorse := f.serve(18); isWorse || f.isHeld() {
 			t.Errorf("after the recovery, worse is %t and held is %t, want neither", isWorse, f.isHeld())
 		}
 	}

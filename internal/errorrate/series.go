@@ -24,6 +24,11 @@ func (c Count) minus(part Count) Count {
 	return Count{requests, min(requests, c.Errors-min(c.Errors, part.Errors))}
 }
 
+// per returns the requests and the errors for each of some seconds.
+func (c Count) per(seconds int64) (requests, errors float64) {
+	return float64(c.Requests) / float64(max(1, seconds)), float64(c.Errors) / float64(max(1, seconds))
+}
+
 // rate returns the share of errors, which is 0 without requests.
 func (c Count) rate() float64 { return float64(c.Errors) / float64(max(1, c.Requests)) }
 
@@ -49,9 +54,7 @@ func (s Series) total() Count { return s.between(s.first(), s.Last) }
 
 // perSecond returns the average requests and errors in those seconds from one to another that the series has.
 func (s Series) perSecond(from, to int64) (requests, errors float64) {
-	seconds := float64(max(1, min(to, s.Last)-max(from, s.first())+1))
-	sum := s.between(from, to)
-	return float64(sum.Requests) / seconds, float64(sum.Errors) / seconds
+	return s.between(from, to).per(min(to, s.Last) - max(from, s.first()) + 1)
 }
 
 // since returns the part of the series from some second on.

@@ -143,17 +143,46 @@ func (m *Mapping) fromUUID(keyColumn int, text string) string {
 		return text
 	}
 
-	// A template may say whether the column has the UUID's text, or in which order it has the bytes.
-	for _, t := range m.templates {
-		if at := slices.Index(t.parts, keyColumn); at >= 0 && (t.spellings[at].isUUID() || t.spellings[at].name == spellText) {
-			return t.spellings[at].read(text)
-		}
+	if spelled, isDeclared := m.spellingOfUUID(keyColumn); isDeclared {
+		return spelled.read(text)
 	}
-
-	if c := &m.keyColumns[keyColumn]; c.class == keyBinary && c.Length == uuidDigits/2 {
+	if m.hasUUIDOfUnknownOrder(keyColumn) { // see WithSwappedUUIDs
 		return strings.ReplaceAll(text, "-", "")
 	}
 	return text
+}
+
+// spellingOfUUID returns what a template says about a key column: whether it has a UUID's text, or in which order it has the bytes.
+func (m *Mapping) spellingOfUUID(keyColumn int) (spelled spelling, isDeclared bool) {
+	for _, t := range m.templates {
+		if at := slices.Index(t.parts, keyColumn); at >= 0 && (t.spellings[at].isUUID() || t.spellings[at].name == spellText) {
+			return t.spellings[at], true
+		}
+	}
+	return spelled, false
+}
+
+func (m *Mapping) hasUUIDOfUnknownOrder(keyColumn int) bool {
+	_, isDeclared := m.spellingOfUUID(keyColumn)
+	c := &m.keyColumns[keyColumn]
+	return !isDeclared && c.class == keyBinary && c.Length == uuidDigits/2
+}
+
+// WithSwappedUUIDs returns the key of an event with the bytes of each UUID as UUID_TO_BIN(id, 1) stores them, where nothing says that
+// its column has them in their own order. It returns nil if the key has no such UUID.
+func (m *Mapping) WithSwappedUUIDs(key []json.RawMessage) (changed []json.RawMessage) {
+	for i, part := range key[:min(len(key), len(m.keyColumns))] {
+		text := strings.Trim(string(part), `"`)
+		if !m.hasUUIDOfUnknownOrder(i) || !isUUIDWithDashes(text) {
+			continue
+		}
+
+		if changed == nil {
+			changed = slices.Clone(key)
+		}
+		changed[i] = json.RawMessage(`"` + spelling{name: spellSwappedUUID}.read(text) + `"`)
+	}
+	return changed
 }
 
 // WithoutDashes returns the key of an event with only the digits of each UUID whose text column may store it so. A CHAR(36) does not,

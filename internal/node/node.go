@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quiescehq/quiesce/httpapi"
+	"github.com/quiescehq/quiesce/internal/alert"
 	"github.com/quiescehq/quiesce/internal/cluster/overload"
 	"github.com/quiescehq/quiesce/internal/cluster/reach"
 	"github.com/quiescehq/quiesce/internal/cluster/replica"
@@ -24,6 +25,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/errorrate"
 	"github.com/quiescehq/quiesce/internal/node/config"
 	"github.com/quiescehq/quiesce/internal/page"
+	"github.com/quiescehq/quiesce/internal/selfreport"
 )
 
 // Node has the parts of one running node.
@@ -43,6 +45,7 @@ type Node struct {
 	departed   chan struct{}
 	history    page.History
 	errorRates errorrate.Ledger
+	reports    selfreport.Board
 	audit      *auditFile // nil if it is not configured
 
 	reloading sync.Mutex
@@ -79,7 +82,7 @@ func Open(cfg config.Config, version string, log *slog.Logger, fatal func(error)
 	if n.replica, err = replica.Open(n.replicaConfig(fatal)); err != nil {
 		return nil, err
 	}
-	if err = first.openTasks(n.replica, n.prober, &n.errorRates, log); err != nil {
+	if err = first.openTasks(n.replica, n.prober, n.reported(), log); err != nil {
 		return nil, err
 	}
 	n.assign(first)
@@ -137,6 +140,7 @@ func (n *Node) openEdge() (err error) {
 		ConfigFile: n.cfg.File,
 		Overload:   n.overload,
 		Errors:     &n.errorRates,
+		Reports:    &n.reports,
 		DrainMax:   requestsEndWithin,
 	})
 	return err
@@ -275,4 +279,8 @@ func (n *Node) close() error {
 		errs = append(errs, w.closeNow())
 	}
 	return errors.Join(errs...)
+}
+
+func (n *Node) reported() alert.Reports {
+	return alert.Reports{Outage: n.errorRates.Outage, FailingJobs: n.reports.FailingJobs}
 }

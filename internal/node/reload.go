@@ -95,7 +95,7 @@ func (n *Node) replaceWork(cfg config.Config) (err error) {
 	cfg.NodeID = n.cfg.NodeID
 	next := &work{}
 	if next.servers, err = openServers(cfg); err == nil {
-		err = next.openTasks(n.replica, n.prober, &n.errorRates, n.log)
+		err = next.openTasks(n.replica, n.prober, n.reported(), n.log)
 	}
 	if err != nil {
 		return errors.Join(err, next.close())

@@ -31,7 +31,6 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/watermark"
 	"github.com/quiescehq/quiesce/internal/cluster/reach"
 	"github.com/quiescehq/quiesce/internal/cluster/replica"
-	"github.com/quiescehq/quiesce/internal/errorrate"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/reaper"
 	"github.com/quiescehq/quiesce/outbox"
@@ -89,7 +88,7 @@ type wiring struct {
 }
 
 // openTasks builds everything on the servers. It starts nothing.
-func (w *work) openTasks(log *replica.Replica, prober *reach.Prober, errorRates *errorrate.Ledger, logger *slog.Logger) error {
+func (w *work) openTasks(log *replica.Replica, prober *reach.Prober, reports alert.Reports, logger *slog.Logger) error {
 	wire := &wiring{work: w, log: log, logger: logger, compiled: &mapping.Cache{}, progress: make(chan struct{}, 1)}
 	w.prober = prober
 	wire.incidents = &incident.Board{Address: w.servers.address}
@@ -124,7 +123,7 @@ func (w *work) openTasks(log *replica.Replica, prober *reach.Prober, errorRates 
 
 	// Combine all observations into one status for each cache, start repairs, and tell the operators.
 	wire.openHealth()
-	if err := wire.openAlerts(errorRates); err != nil {
+	if err := wire.openAlerts(reports); err != nil {
 		return err
 	}
 
@@ -299,9 +298,9 @@ func (w *wiring) openHealth() {
 	})
 }
 
-func (w *wiring) openAlerts(errorRates *errorrate.Ledger) (err error) {
+func (w *wiring) openAlerts(reports alert.Reports) (err error) {
 	cfg := w.servers.cfg
-	w.alerts, err = alert.New(cfg.Alerts(), w.log, w.caches, transactionsView{w.reaper}.Transactions, errorRates.Outage, cfg.NodeID, w.logger)
+	w.alerts, err = alert.New(cfg.Alerts(), w.log, w.caches, transactionsView{w.reaper}.Transactions, reports, cfg.NodeID, w.logger)
 	return err
 }
 

@@ -224,7 +224,7 @@ func (c *concerns) addServices() {
 			whole++
 		}
 		justCrashed := s.Drains.Crashes > 0 && s.Drains.LastCrashAgeMs < crashShownForMs
-		hasReported := s.Outage != nil || len(s.Stale) > 0
+		hasReported := s.Outage != nil || len(s.Stale) > 0 || len(s.FailingJobs) > 0
 		isTroubled := s.CrashLoop || hasReported || (s.Unavailable > 0 && !rolling[s.Name])
 		if !isTroubled && !justCrashed {
 			continue

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"uuid"
 )
 
@@ -52,6 +53,21 @@ func idOf(v reflect.Value) (id byteID, ok bool) {
 
 // forms returns the spellings that the leader may have for the id in a column, the likeliest first.
 func (id byteID) forms(c column) []string {
+	forms := id.printedForms(c)
+	if c.isBinary() || c.spelling != "" {
+		return forms
+	}
+
+	// An id that is printed in capitals, as a ULID is, may be stored in lower case, and MySQL finds that row too.
+	for _, printed := range id.printed() {
+		if isInCapitals := printed == strings.ToUpper(printed); isInCapitals && slices.Contains(forms, printed) {
+			forms = append(forms, strings.ToLower(printed))
+		}
+	}
+	return forms
+}
+
+func (id byteID) printedForms(c column) []string {
 	sentText, sendsText := id.sent.(string)
 	_, sendsBytes := id.sent.([]byte)
 

@@ -41,6 +41,19 @@ func Pattern(template string) string {
 	}) + "$"
 }
 
+// WithColumnsNamed returns a template in which every column has the same name, and keeps its spelling.
+func WithColumnsNamed(template, name string) string {
+	return tokens.ReplaceAllStringFunc(template, func(token string) string {
+		if !isColumn(token) {
+			return token
+		}
+		if _, spelling, isSpelled := strings.CutLast(token, ":"); isSpelled {
+			return "{" + name + ":" + spelling
+		}
+		return "{" + name + "}"
+	})
+}
+
 func isColumn(token string) bool { return len(token) > 2 && token[0] == '{' }
 
 // Check returns an error if a text is no template.

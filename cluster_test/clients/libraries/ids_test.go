@@ -146,6 +146,8 @@ func TestTyped_UpdateInvalidatesTheKeyOfEveryTypeOfID(t *testing.T) {
 
 	// The loader converts these.
 	wantCached(char26, l, l.String())
+	inLowerCase := ulid.Make()
+	wantCached(char26, inLowerCase, strings.ToLower(inLowerCase.String()))
 	wantCached(binary12, x, x.Bytes())
 	wantCached(price, "1.50", "1.5")
 
@@ -253,6 +255,7 @@ func TestEnqueueTx_InvalidatesTheKeyOfAUUID(t *testing.T) {
 		b.newIDTable("roomy_digits", "VARCHAR(36)", ""):        hex.EncodeToString(id[:]),
 		b.newIDTable("bytes", "BINARY(16)", ""):                id[:],
 		b.newIDTable("swapped", "BINARY(16)", ":uuid_swapped"): slices.Concat(id[6:8], id[4:6], id[:4], id[8:]),
+		b.newIDTable("undeclared", "BINARY(16)", ""):           slices.Concat(id[6:8], id[4:6], id[:4], id[8:]),
 		b.newIDTable("binary_texts", "VARBINARY(36)", ":text"): id.String(),
 	} {
 		nodes.Shell().Must(t, "quiesce cache adopt "+x.name+" --way outbox --key '"+x.template+"'")

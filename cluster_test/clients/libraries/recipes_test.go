@@ -156,7 +156,7 @@ func TestCronExample_DoesEachRunOnceAndNoneAfterSIGTERM(t *testing.T) {
 	}
 }
 
-func TestCronExample_FinishesItsRunInARolloutAndEndsItInTimeAfterSIGTERM(t *testing.T) {
+func TestCronExample_ServesDuringItsRunInARolloutAndEndsItInTimeAfterSIGTERM(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)
@@ -172,6 +172,14 @@ func TestCronExample_FinishesItsRunInARolloutAndEndsItInTimeAfterSIGTERM(t *test
 	// A run takes longer than the whole grace.
 	former := startRun("7s")
 	rollout := nodes.Shell().Start(t, "quiesce rollout new --service shop --start --watch")
+	rollout.AwaitOutput(t, "waits for the job shop/report, which has run since")
+	nodes.Shell().Run(t, "quiesce why shop").Want(t, 0, "waits for the job shop/report")
+	for isRunning := true; isRunning; time.Sleep(100 * time.Millisecond) {
+		_, err := former.send(http.MethodGet, "/readyz")
+		if isRunning = !strings.Contains(former.Output(), "finished the report"); isRunning && err != nil {
+			t.Fatalf("during its run, the probe gets %v", err)
+		}
+	}
 	code := former.Wait(t, patient)
 	if begun, finished := len(runsOf(former)), strings.Count(former.Output(), "finished the report"); code != client.ExitClean || finished != begun {
 		t.Errorf("the instance has finished %d of %d runs, and has the exit code %d", finished, begun, code)

@@ -33,7 +33,7 @@ the process.
 %s
 ## Of an application
 
-` + "`app.Metrics()`" + ` of the [SDK](../../docs/sdk.md) serves these metrics. That of jobs comes from [a recipe](../../docs/jobs.md).
+` + "`app.Metrics()`" + ` of the [SDK](../../docs/sdk.md) serves these metrics.
 promtool 2.42 warns about the word "counter" in one name, but Prometheus accepts it.
 
 | metric | type | meaning |
@@ -57,7 +57,7 @@ func TestReference_ListsTheMetricsOfTheSources(t *testing.T) {
 		app = append(app, fmt.Sprintf("| `quiesce_app_%s` | %s | %s |\n", m[1], m[2], m[3]))
 	}
 	for _, file := range []string{"services_class.go", "redisquiesce/fetch.go", "redisquiesce/typed.go", "redisquiesce/bound.go",
-		"../examples/frameworks/cron/main.go"} {
+		"services_job.go"} {
 		for _, m := range appGauge.FindAllStringSubmatch(checks.Source(t, "client/"+file), -1) {
 			app = append(app, fmt.Sprintf("| `quiesce_app_%s` | gauge | %s |\n", m[1], m[2]))
 		}

@@ -148,6 +148,11 @@ func TestRollout_OfABadReleaseStopsAtTheFirstInstance(t *testing.T) {
 			w, release := withWarmCache(t, 3)
 			w.roll(release+" LOADER_FAILS=1").want(exitFailed, 1, "on loads of count")
 		},
+		"a third fails, beside long polls that their callers abandon": func(t *testing.T) {
+			w := busy(t, 2, "HIDES_ROUTES=1")
+			w.crowd("/poll", 10, usual)
+			w.roll("HIDES_ROUTES=1 "+failsAThird).want(exitFailed, 1, "web/w0 failed")
+		},
 		"a background job panics": func(t *testing.T) {
 			newWorld(t, oneNode, 2, good).roll("JOB_PANICS=1").want(exitFailed, 1, "on background work mailer")
 		},

@@ -120,3 +120,36 @@ func TestKeys_FromTriggersNameAZeroTimestampAndNoOtherTime(t *testing.T) {
 		}
 	}
 }
+
+func TestKeys_OfAUUIDNameBothOrdersOfItsBytesOrAreRefused(t *testing.T) {
+	t.Parallel()
+	const dashed, other = `"6ccd780c-baba-1026-9564-5b8c656024db"`, `"0199c82c-c000-7abc-8def-0123456789ab"`
+	const plain, swapped = "6ccd780cbaba102695645b8c656024db", "1026baba6ccd780c95645b8c656024db"
+	for _, c := range []struct {
+		template  string
+		event     RowKeys
+		want      []string
+		isRefused bool
+	}{
+		{"u:{id}", RowKeys{PK: raw(dashed)}, []string{plain, swapped}, false},
+		{"u:{id}", RowKeys{Old: raw(dashed), New: raw(dashed)}, []string{plain, swapped}, false},
+		{"u:{id}", RowKeys{PK: raw(`"` + plain + `"`)}, []string{plain}, false},
+		{"u:{id:uuid}", RowKeys{PK: raw(dashed)}, []string{plain}, false},
+		{"u:{id:uuid_swapped}", RowKeys{PK: raw(dashed)}, []string{swapped}, false},
+		{"u:{id}", RowKeys{Old: raw(dashed), New: raw(other)}, []string{plain, "0199c82cc0007abc8def0123456789ab"}, true},
+	} {
+		id := mapping.NewColumn("id", "binary(16)", false)
+		id.KeyPart = 1
+		record := fsm.Mapping{Name: "users", Revision: 1}
+		record.Spec, _ = json.Marshal(mapping.Spec{Source: "s", Table: "t", PrimaryKey: []string{"id"}, Target: "c", Keys: []string{c.template}, Mode: mapping.Invalidate})
+		record.Columns, _ = json.Marshal([]mapping.Column{id})
+
+		var want []string
+		for _, digits := range c.want {
+			want = append(want, mapping.EncodeKey([]string{digits}))
+		}
+		if got, err := (Mappings{compiled: &mapping.Cache{}}).keys(record, c.event); !slices.Equal(got, want) || (err != nil) != c.isRefused {
+			t.Errorf("%s with %s: got %q and %v, want %q, and a refusal: %t", c.template, c.event, got, err, want, c.isRefused)
+		}
+	}
+}

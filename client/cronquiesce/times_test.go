@@ -1,4 +1,4 @@
-package main
+package cronquiesce
 
 import (
 	"strings"
@@ -49,5 +49,16 @@ func TestSchedule_IsDueOnceWhenClocksChange(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestSchedule_IsRefusedWithItsCause(t *testing.T) {
+	for spec, want := range map[string]string{
+		"@every 5s": "fixed times", "30 2 * * *": "six fields", "": "six fields", "CRON_TZ=UTC": "only a zone", "0 0 0 30 2 *": "never due",
+		"CRON_TZ=Mars/Olympus @daily": "Mars/Olympus",
+	} {
+		if _, err := parseSchedule(spec); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q gets the error %v, want one with %q", spec, err, want)
+		}
 	}
 }
