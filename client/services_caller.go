@@ -16,7 +16,7 @@ import (
 func (v *visit) hasLostCaller() bool {
 	// net/http watches a connection only after the handler has read the whole body.
 	if v.caller.Err() == nil {
-		return v.hasBody && time.Since(v.since) >= abandonedAfter && hasHungUp(v.socket())
+		return v.hasBody && time.Since(v.since) >= abandonedAfter && hasHungUp(socketOf(v.conn))
 	}
 
 	// A context that the application ends when it stops says nothing about the caller.
@@ -24,7 +24,7 @@ func (v *visit) hasLostCaller() bool {
 		return false
 	}
 	if server := v.server(); server != nil && server.BaseContext != nil && v.conn != nil {
-		return errors.Is(v.caller.Err(), context.DeadlineExceeded) || hasHungUp(v.socket())
+		return errors.Is(v.caller.Err(), context.DeadlineExceeded) || hasHungUp(socketOf(v.conn))
 	}
 	return true
 }
@@ -37,8 +37,8 @@ func (v *visit) isUnwanted(s *servers) bool {
 	}
 
 	server := v.server()
-	conn, isOwnServer := v.caller.Value(connKey{}).(net.Conn)
-	if server == nil || hasHungUp(v.socket()) || (isOwnServer && !s.isBusy(conn)) {
+	conn, isOwnServer := v.caller.Value(connKey{}).(net.Conn) // also for HTTP/2
+	if server == nil || hasHungUp(socketOf(conn)) || (isOwnServer && s.isIdle(conn)) {
 		return true
 	}
 	return server.BaseContext == nil && errors.Is(v.caller.Err(), context.Canceled)
@@ -56,7 +56,7 @@ func (v *visit) hasPassedWriteTimeout(now time.Time) bool {
 	}
 
 	// The handler may have moved the deadline. An empty write shows that, and sends nothing.
-	_, err := v.socket().Write(nil)
+	_, err := socketOf(v.conn).Write(nil)
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
@@ -66,10 +66,10 @@ func (v *visit) server() *http.Server {
 	return server
 }
 
-// socket returns the request's connection below TLS, or nil.
-func (v *visit) socket() net.Conn {
-	if secure, isSecure := v.conn.(*tls.Conn); isSecure {
+// socketOf returns the connection below TLS. The connection may be nil.
+func socketOf(conn net.Conn) net.Conn {
+	if secure, isSecure := conn.(*tls.Conn); isSecure {
 		return secure.NetConn()
 	}
-	return v.conn
+	return conn
 }

@@ -40,7 +40,8 @@ type gate struct {
 	late      atomic.Uint64 // requests refused because the instance stops
 	writes    atomic.Uint64 // requests refused because the service is read-only
 	answers   answers
-	panics    panics
+	panics    panics // of App.Go
+	jobPanics panics // apart, so that many jobs hide no other work
 	visits    visits
 	reads     reads
 	classes   classes

@@ -35,7 +35,7 @@ func (a *App) NewJob(name string) (*Job, error) {
 	}
 
 	j := &Job{app: a, name: name}
-	a.gate.panics.begin(name)(false) // so that a rollout can compare the job, wherever it has run
+	a.gate.jobPanics.begin(name)(false) // so that a rollout can compare the job, wherever it has run
 	a.Gauge("job_last_success_timestamp_seconds", "When a job last succeeded on this instance, or 0.",
 		func() float64 { return float64(j.lastSuccess.Load()) }, "name", name)
 	return j, nil
@@ -88,7 +88,7 @@ func (j *Job) RunOnce(due, next time.Time, work func(context.Context) error) err
 
 // protected calls work, logs a panic with its stack, and returns it as an error.
 func (j *Job) protected(ctx context.Context, work func(context.Context) error) (err error) {
-	end := j.app.gate.panics.begin(j.name)
+	end := j.app.gate.jobPanics.begin(j.name)
 	defer func() {
 		p := recover()
 		end(p != nil)

@@ -48,8 +48,12 @@ func (s *jobs) declare(name string) error {
 func (s *jobs) learn(job api.Job) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if known, isDeclared := s.latest[job.Name]; isDeclared && job.Supersedes(known) {
+	switch known, isDeclared := s.latest[job.Name]; {
+	case isDeclared && job.Supersedes(known):
 		s.latest[job.Name] = job
+	case job.Result == api.JobSucceeded && known.Result == api.JobOverdue: // its runs overlap
+		known.Result = api.JobExcused
+		s.latest[job.Name] = known
 	}
 }
 

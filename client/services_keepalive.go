@@ -241,6 +241,7 @@ func (m *member) addReport(body *api.KeepaliveInstance, wait time.Duration) time
 
 	m.app.gate.countRunning(now)
 	m.app.gate.panics.count(answers, answers.secondAt(now))
+	m.app.gate.jobPanics.count(answers, answers.secondAt(now))
 	if answers.isEmpty() { // a rollout needs no frequent reports from it
 		return wait
 	}

@@ -20,13 +20,14 @@ type servers struct {
 	mu    sync.Mutex
 	fresh map[net.Conn]struct{} // connections on which nothing was received yet
 	busy  map[net.Conn]struct{} // connections with a running request
+	idle  map[net.Conn]struct{} // connections whose requests have all been answered
 
 	hastened bool
 }
 
 // listen opens all listeners or none.
 func listen(list []*http.Server) (*servers, error) {
-	s := &servers{list: list, fresh: map[net.Conn]struct{}{}, busy: map[net.Conn]struct{}{}}
+	s := &servers{list: list, fresh: map[net.Conn]struct{}{}, busy: map[net.Conn]struct{}{}, idle: map[net.Conn]struct{}{}}
 	for _, server := range list {
 		l, err := net.Listen("tcp", server.Addr)
 		if err != nil {
@@ -72,11 +73,14 @@ func (s *servers) watch(next func(net.Conn, http.ConnState)) func(net.Conn, http
 		s.mu.Lock()
 		delete(s.fresh, c)
 		delete(s.busy, c)
+		delete(s.idle, c)
 		switch state {
 		case http.StateNew:
 			s.fresh[c] = struct{}{}
 		case http.StateActive:
 			s.busy[c] = struct{}{}
+		case http.StateIdle:
+			s.idle[c] = struct{}{}
 		}
 		s.mu.Unlock()
 		if next != nil {
@@ -85,12 +89,12 @@ func (s *servers) watch(next func(net.Conn, http.ConnState)) func(net.Conn, http
 	}
 }
 
-// isBusy reports whether a connection has a request that its server has not answered yet.
-func (s *servers) isBusy(c net.Conn) bool {
+// isIdle reports whether the server has answered all requests of a connection. It knows nothing about a hijacked one.
+func (s *servers) isIdle(c net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, isBusy := s.busy[c]
-	return isBusy
+	_, isIdle := s.idle[c]
+	return isIdle
 }
 
 func (s *servers) closeFresh() {

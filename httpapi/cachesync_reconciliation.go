@@ -48,6 +48,9 @@ func (s *Server) repairCache() operation[api.RepairCache, api.ReconciliationStar
 			case fitting.Mode == fsm.ReconciliationInvalidate:
 				asked.Rate = cmp.Or(asked.Rate, api.RepairRemovalRateDefault)
 			}
+			if c.body.All {
+				asked.Cap = new(uint64(fsm.TokenMax))
+			}
 			options, err := s.reconciliationOptions(ctx, c.subject, &asked)
 			if err != nil {
 				return nil, err

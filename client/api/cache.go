@@ -162,6 +162,7 @@ type CacheWaited struct {
 type RepairCache struct {
 	DryRun bool   `json:"dry_run,omitempty" doc:"Only report what differs"`
 	Rate   uint64 `json:"rate,omitempty" maximum:"9007199254740991" doc:"Rows, or keys, per second. Default: as many as the load allows, or 1,000 if the keys of all rows are removed"`
+	All    bool   `json:"all,omitempty" doc:"Need no approval for the number of repairs. Keys without a row that the cache does not own still need one"`
 }
 
 // RepairRemovalRateDefault is the default of [RepairCache.Rate] for a cache of mode invalidate.

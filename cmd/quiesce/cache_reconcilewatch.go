@@ -193,7 +193,7 @@ func comparedCounts(p api.Reconciliation) api.ReconciliationCounts {
 // hasOnlyInvalidated reports whether a repair has removed keys that only the application can read, and has found no wrong value. That is
 // what it was asked to do, and such keys need no row either.
 func hasOnlyInvalidated(p api.Reconciliation) bool {
-	isRepair := p.Mode != api.ReconciliationDryRun && p.State != api.ReconciliationAwaitingApproval
+	isRepair := p.Mode != api.ReconciliationDryRun && p.ApprovalFor != api.ApproveOrphans
 	return isRepair && p.UncheckedKeys > 0 && comparedCounts(p).Differences+p.Counts.NotComparable == 0
 }
 

@@ -26,8 +26,8 @@ are a terminal. There, --dry-run compares the values that can be read.
 The repair also looks for keys without a row, and waits for your approval before it deletes them, even with --yes. An
 adopted cache needs no approval for the keys that it owns, and a cache that Quiesce writes deletes only those that it owns.
 
-The repair also waits after 1,000 repairs or 1% of the rows, whichever is more. It runs in the cluster, so Ctrl-C ends only
-this command.
+The repair also waits after 1,000 repairs or 1% of the rows, whichever is more, unless you pass --all. It runs in the
+cluster, so Ctrl-C ends only this command.
 
 Exit codes: 0 nothing differed, or keys were only invalidated, 65 rows differed or the repair awaits approval, 66 there
 was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
@@ -52,6 +52,7 @@ was no key to compare, 75 not over yet, 77 failed, 78 cancelled.`,
 
 	cmd.Flags().BoolVar(&ask.DryRun, "dry-run", false, "only report what differs")
 	cmd.Flags().Uint64Var(&ask.Rate, "rate", 0, "maximum rows per second (default as many as the load allows, or 1000 in mode invalidate)")
+	cmd.Flags().BoolVar(&ask.All, "all", false, "repair any number of rows without an approval, as for invalidating a typed cache")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start it, and return without waiting for the result")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask before keys are invalidated without a comparison")
 	return cmd
@@ -102,6 +103,9 @@ func (c *cli) concludeRepair(ctx context.Context, name string, result error) err
 	case len(spec.Prefixes) == 0 && spec.HasValues():
 		return result
 	case len(spec.Prefixes) == 0:
+		if result != nil {
+			c.say(result.Error()) // its template may be wrong
+		}
 		return nil
 	}
 

@@ -11,13 +11,13 @@ import "math"
 // CUSUM test. One second can add only a limited weight, however many requests it has.
 //
 // For example, the former release has no errors. A second with 3 errors in 10 requests then adds the limit of 2, a second with 1 error
-// adds 0.8, and one without errors takes 1.3 away. So two bad seconds raise a doubt. A verdict needs seven, of which three must come more
-// than half a minute after the first.
+// adds 0.8, and one without errors takes 1.3 away. So two bad seconds raise a doubt. A verdict needs seven, of which four must come more
+// than half a minute after the first. One burst touches at most three.
 const (
 	secondWeightMax = 2
 	doubtWeight     = 2.5
 	verdictWeight   = 12
-	lateWeight      = 4.5
+	lateWeight      = 6.5
 	patienceSeconds = 30
 
 	// The sum has a limit too. It bridges a pause of some seconds between long spells of errors.

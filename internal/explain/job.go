@@ -24,7 +24,7 @@ func FailingJob(service string, job api.Job) api.Why {
 func SpoiledCaches(service string, caches []string) api.Why {
 	var commands []string
 	for _, name := range caches {
-		commands = append(commands, "quiesce cache repair "+text.Shell(name))
+		commands = append(commands, "quiesce cache repair "+text.Shell(name)+" --all")
 	}
 	return api.Why{Text: "The release may have stored wrong values in the typed caches of " + service + ", and a rollback leaves those.",
 		Next: "If it has, invalidate them gradually after the rollback: " + strings.Join(commands, " && ")}

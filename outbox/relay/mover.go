@@ -174,7 +174,7 @@ func (m *mover) move(ctx context.Context) (read int, whole bool, err error) {
 		return 0, false, err
 	}
 	kept, marks := m.valve.Sift(sorted.rows)
-	for refs := range slices.Chunk(kept, fsm.EventsBatchMax) { // only rows with an unknown name can exceed one entry
+	for refs := range slices.Chunk(kept, fsm.EventsBatchMax) { // only rows with an unknown name, or with UUIDs, can exceed one entry
 		if err := m.enqueue(ctx, refs); err != nil {
 			return 0, false, err
 		}

@@ -126,9 +126,6 @@ func (m *mover) rowsOf(ctx context.Context, mappings map[string]fsm.Mapping, row
 	if len(refs) == 0 && err == nil && row.PK != nil && row.NewKey == nil {
 		return nil, fmt.Errorf("%w: a primary key of table %s cannot be read as text", ErrWhole, record.Table)
 	}
-	if len(refs) > 2 {
-		return nil, fmt.Errorf("a row that names %d keys", len(refs))
-	}
 	return refs, err
 }
 

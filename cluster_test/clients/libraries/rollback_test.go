@@ -18,6 +18,8 @@ func TestTyped_ValuesOfAFailedReleaseAreInvalidatedByTheAdvisedCommand(t *testin
 	w := newWorld(t)
 	nodes := w.startNodes(1)
 	shell := nodes.Shell()
+	const rows = 1200 // more than a repair may touch without an approval
+	w.exec("INSERT INTO products (stock) VALUES (0)" + strings.Repeat(", (0)", rows-products-1))
 	shell.Must(t, "quiesce cache adopt products --key 'stock:{id}' && quiesce cache adopt views --key any:views")
 	b, loaded := w.blog(nodes.Config()), "wrong"
 
@@ -31,9 +33,9 @@ func TestTyped_ValuesOfAFailedReleaseAreInvalidatedByTheAdvisedCommand(t *testin
 	want := func(want string) {
 		t.Helper()
 		for _, cache := range []*redisquiesce.Typed[int, string]{stocks, pages} {
-			for _, id := range []int{1, 2, products + 1} {
+			for id := 1; id <= rows+1; id++ {
 				if got, err := cache.Get(t.Context(), id); got != want {
-					t.Errorf("the value of %d is %q, want %q: %v", id, got, want, err)
+					t.Fatalf("the value of %d is %q, want %q: %v", id, got, want, err)
 				}
 			}
 		}

@@ -85,40 +85,24 @@ func (m Mappings) keys(record fsm.Mapping, e RowKeys) ([]string, error) {
 	if isFromTrigger := rule.Spec().Way == mapping.WayTrigger && !m.forRequest; isFromTrigger { // it reports what the column has
 		return keys, err
 	}
-	given := []namedKey{{"old_key", e.Old}, now}
-
-	// Nothing may say in which order a column has the bytes of a UUID, so the event stands for the rows of both orders.
-	for _, k := range given {
-		keys = m.withOtherForm(keys, rule, k, rule.WithSwappedUUIDs(k.raw))
-	}
-	if len(keys) > eventKeysMax {
-		return slices.DeleteFunc([]string{oldKey, newKey}, func(key string) bool { return key == "" }), cmp.Or(err, errOrderUnknown)
-	}
-
-	// An application that reports a UUID may store only its digits. The key as it was given still counts, because the column may have
-	// either form, or may just have been widened.
-	for _, k := range given {
-		if len(keys) < eventKeysMax {
-			keys = m.withOtherForm(keys, rule, k, rule.WithoutDashes(k.raw))
+	var others []string
+	addOther := func(given namedKey, other []json.RawMessage) {
+		key, _ := m.canonical(rule, namedKey{given.field, other}) // the given key had the same error
+		if key != "" && !slices.Contains(keys, key) && !slices.Contains(others, key) {
+			others = append(others, key)
 		}
 	}
-	return keys, err
-}
+	for _, given := range []namedKey{{"old_key", e.Old}, now} {
+		// Nothing may say in which order a column has the bytes of a UUID, so the event stands for the rows of both orders.
+		addOther(given, rule.WithSwappedUUIDs(given.raw))
 
-// eventKeysMax is how many keys one event can name.
-const eventKeysMax = 2
-
-var errOrderUnknown error = &mapping.InvalidError{Faults: []mapping.Fault{{Field: "old_key", Reason: "differs from the new key, and has a UUID whose " +
-	"column may store its bytes swapped; report each key in an event of its own, send the column's bytes in hexadecimal, or write {COLUMN:uuid} or " +
-	"{COLUMN:uuid_swapped} in the template"}}}
-
-// withOtherForm adds the key that a given one may stand for as well. other is nil if there is none.
-func (m Mappings) withOtherForm(keys []string, rule *mapping.Mapping, given namedKey, other []json.RawMessage) []string {
-	key, _ := m.canonical(rule, namedKey{given.field, other}) // the given key had the same error
-	if key == "" || len(keys) == 0 || slices.Contains(keys, key) {
-		return keys
+		// An application that reports a UUID may store only its digits. The key as it was given still counts, because the column may have
+		// either form, or may just have been widened. A request has room for only two keys of each of its events.
+		if len(keys) == 1 {
+			addOther(given, rule.WithoutDashes(given.raw))
+		}
 	}
-	return append(keys, key)
+	return append(keys, others...), err
 }
 
 func isAdoptedByTriggers(rule *mapping.Mapping) bool {

@@ -121,22 +121,21 @@ func TestKeys_FromTriggersNameAZeroTimestampAndNoOtherTime(t *testing.T) {
 	}
 }
 
-func TestKeys_OfAUUIDNameBothOrdersOfItsBytesOrAreRefused(t *testing.T) {
+func TestKeys_OfAUUIDNameBothOrdersOfItsBytesUnlessATemplateNamesOne(t *testing.T) {
 	t.Parallel()
 	const dashed, other = `"6ccd780c-baba-1026-9564-5b8c656024db"`, `"0199c82c-c000-7abc-8def-0123456789ab"`
 	const plain, swapped = "6ccd780cbaba102695645b8c656024db", "1026baba6ccd780c95645b8c656024db"
 	for _, c := range []struct {
-		template  string
-		event     RowKeys
-		want      []string
-		isRefused bool
+		template string
+		event    RowKeys
+		want     []string
 	}{
-		{"u:{id}", RowKeys{PK: raw(dashed)}, []string{plain, swapped}, false},
-		{"u:{id}", RowKeys{Old: raw(dashed), New: raw(dashed)}, []string{plain, swapped}, false},
-		{"u:{id}", RowKeys{PK: raw(`"` + plain + `"`)}, []string{plain}, false},
-		{"u:{id:uuid}", RowKeys{PK: raw(dashed)}, []string{plain}, false},
-		{"u:{id:uuid_swapped}", RowKeys{PK: raw(dashed)}, []string{swapped}, false},
-		{"u:{id}", RowKeys{Old: raw(dashed), New: raw(other)}, []string{plain, "0199c82cc0007abc8def0123456789ab"}, true},
+		{"u:{id}", RowKeys{PK: raw(dashed)}, []string{plain, swapped}},
+		{"u:{id}", RowKeys{Old: raw(dashed), New: raw(dashed)}, []string{plain, swapped}},
+		{"u:{id}", RowKeys{PK: raw(`"` + plain + `"`)}, []string{plain}},
+		{"u:{id:uuid}", RowKeys{PK: raw(dashed)}, []string{plain}},
+		{"u:{id:uuid_swapped}", RowKeys{PK: raw(dashed)}, []string{swapped}},
+		{"u:{id}", RowKeys{Old: raw(dashed), New: raw(other)}, []string{plain, "0199c82cc0007abc8def0123456789ab", swapped, "7abcc0000199c82c8def0123456789ab"}},
 	} {
 		id := mapping.NewColumn("id", "binary(16)", false)
 		id.KeyPart = 1
@@ -148,8 +147,8 @@ func TestKeys_OfAUUIDNameBothOrdersOfItsBytesOrAreRefused(t *testing.T) {
 		for _, digits := range c.want {
 			want = append(want, mapping.EncodeKey([]string{digits}))
 		}
-		if got, err := (Mappings{compiled: &mapping.Cache{}}).keys(record, c.event); !slices.Equal(got, want) || (err != nil) != c.isRefused {
-			t.Errorf("%s with %s: got %q and %v, want %q, and a refusal: %t", c.template, c.event, got, err, want, c.isRefused)
+		if got, err := (Mappings{compiled: &mapping.Cache{}}).keys(record, c.event); !slices.Equal(got, want) || err != nil {
+			t.Errorf("%s with %s: got %q and %v, want %q", c.template, c.event, got, err, want)
 		}
 	}
 }
