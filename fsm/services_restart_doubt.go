@@ -104,21 +104,22 @@ const failureLastsMs = 24 * 60 * 60 * 1000
 
 // FailedRollouts returns the recent rollouts that have failed, each by the service at which it did, unless a later one has reached that.
 func (s *services) FailedRollouts(now uint64) map[string]Rollout {
-	latest := map[string]Rollout{}
+	failed := map[string]Rollout{}
+	latestStart := map[string]uint64{}
 	s.Rollouts(0, func(p Rollout) bool {
 		for _, name := range p.Rules.Services {
-			if p.State != RolloutDraft && p.StartedAt >= latest[name].StartedAt {
-				latest[name] = p
+			if p.State == RolloutDraft || p.StartedAt < latestStart[name] {
+				continue
+			}
+			latestStart[name] = p.StartedAt
+
+			delete(failed, name)
+			hasFailedHere := p.State == RolloutFailed && p.failedStep().Service == name
+			if hasFailedHere && now <= p.EndedAt+failureLastsMs {
+				failed[name] = p
 			}
 		}
 		return true
 	})
-
-	for name, p := range latest {
-		hasFailedHere := p.State == RolloutFailed && p.failedStep().Service == name
-		if !hasFailedHere || now > p.EndedAt+failureLastsMs {
-			delete(latest, name)
-		}
-	}
-	return latest
+	return failed
 }
