@@ -123,6 +123,11 @@ type Mapping struct {
 	// Misspelled is a key without an expiry that spells its row in a way that no change invalidates. It changes without a change of Index.
 	Misspelled string `cbor:"58,keyasint,omitempty" json:",omitempty"`
 
+	// Gained has the columns that the table has got since the cache was created, and that its values lack.
+	Gained []string `cbor:"59,keyasint,omitempty" json:",omitempty"`
+	// SharesKeys means that a person has kept keys without a row, so its templates also cover other data.
+	SharesKeys bool `cbor:"61,keyasint,omitempty" json:",omitempty"`
+
 	// Adopted means that this revision took over an application's keys as they were, so changes from before need no repair.
 	Adopted bool `cbor:"32,keyasint,omitempty" json:",omitempty"`
 	// Matched means that the leader has seen a key of each template in Redis.
@@ -189,7 +194,7 @@ type PutMapping struct {
 
 func (PutMapping) kind() Kind { return kindPutMapping }
 
-func (c PutMapping) apply(s *cachesync) Result {
+func (c PutMapping) apply(s *State) Result {
 	if c.Name == "" || len(c.Name) > NameBytesMax || len(c.Spec) > SpecBytesMax || len(c.Columns) > SpecBytesMax {
 		return refuse(CodeInvalid, "cache name or specification out of bounds")
 	}
@@ -219,12 +224,15 @@ func (c PutMapping) apply(s *cachesync) Result {
 		Columns: c.Columns, Index: s.nextRevision(), File: old.File, Sources: c.Sources, Excluded: old.Excluded}
 	m.Tracked = c.Succession != nil && (old.Tracked || !known)
 	m.Residue = s.succeed(old, c.Succession)
+	if c.Succession != nil {
+		m.Gained = c.Succession.Gained
+	}
 	hasOtherKeys := old.Target != m.Target || c.Succession != nil && c.Succession.Leaves
 	if !hasOtherKeys {
 		m.Claim = old.Claim
 	}
 	if old.Target == m.Target {
-		m.OldKeysUntil = old.OldKeysUntil
+		m.OldKeysUntil, m.SharesKeys = old.OldKeysUntil, old.SharesKeys
 	}
 	s.dropShardsOf(c.Name) // the readers of the binary logs list them anew
 	if m.Creator = old.Creator; !known {
@@ -265,6 +273,9 @@ type ObserveTable struct {
 
 	// Spotted replaces that of the mapping. One without a key removes it, and nil leaves it unchanged.
 	Spotted *Spotted `cbor:"23,keyasint,omitempty" json:",omitempty"`
+
+	// Gained replaces that of the mapping; nil leaves it unchanged. It goes with Columns.
+	Gained []string `cbor:"38,keyasint,omitempty" json:",omitempty"`
 
 	// Misspelled replaces that of the mapping; nil leaves it unchanged.
 	Misspelled *string `cbor:"37,keyasint,omitempty" json:",omitempty"`
@@ -325,6 +336,9 @@ func (c ObserveTable) apply(s *cachesync) Result {
 			columns = m.Columns
 		} else if !bytes.Equal(columns, m.Columns) {
 			m.Inactive = c.Inactive
+			if c.Gained != nil {
+				m.Gained = c.Gained
+			}
 		}
 		if c.Changed == "" && s.JoinsCauses() {
 			s.withdrawAdvice(m)
@@ -415,7 +429,7 @@ func (c DeleteMapping) apply(s *State) Result {
 		s.endReconciliation(running.ID, ReconciliationCancelled, "its mapping was deleted")
 	}
 	if c.LeavesKeys {
-		s.leaveKeys(m)
+		s.leaveKeys(m, nil)
 	}
 	s.cancelCleanupsOf(m, "its cache was removed without its keys")
 	s.dropEventsOf(c.Name)

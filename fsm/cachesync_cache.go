@@ -28,7 +28,7 @@ type FillOptions struct {
 
 func (PutCache) kind() Kind { return kindPutCache }
 
-func (c PutCache) apply(s *cachesync) Result {
+func (c PutCache) apply(s *State) Result {
 	if x := c.Schedule; x != nil && (!x.inBounds() || x.Mapping != c.Mapping.Name || x.IfVersion != IfAny) {
 		return refuse(CodeInvalid, "schedule out of bounds")
 	}
@@ -72,14 +72,14 @@ func (c PutCache) apply(s *cachesync) Result {
 		s.acceptShards(m.Name)
 	}
 	if c.Schedule != nil {
-		c.Schedule.apply(s) // it cannot be refused any more
+		c.Schedule.apply(s.cachesync) // it cannot be refused any more
 	}
 
 	switch {
 	case c.Fill && s.JoinsCauses():
-		c.requestFill(s, existed)
+		c.requestFill(s.cachesync, existed)
 	case c.Fill:
-		c.requestOldFill(s)
+		c.requestOldFill(s.cachesync)
 	}
 	return r
 }

@@ -12,6 +12,9 @@ import (
 const (
 	// formerKeysMax limits the records of former keys. Beyond it, the oldest is forgotten.
 	formerKeysMax = MappingsMax
+
+	// plannedCleanupsMax limits the cleanups of former keys that wait or run at once, so that others still find room.
+	plannedCleanupsMax = CleanupsMax / 4
 )
 
 // FormerKeys are keys that a cache has written and no longer updates. The record outlasts the cache. It ends when a cleanup has
@@ -24,6 +27,9 @@ type FormerKeys struct {
 	Columns []byte   `cbor:"5,keyasint"`
 	Residue *Residue `cbor:"6,keyasint,omitempty" json:",omitempty"`
 	Tracked bool     `cbor:"7,keyasint,omitempty" json:",omitempty"`
+
+	Planned *NewCleanup `cbor:"8,keyasint,omitempty" json:",omitempty"` // the cleanup that will remove them, until it has begun
+	Cleanup uint64      `cbor:"9,keyasint,omitempty" json:",omitempty"` // its id from then on
 }
 
 // ID identifies the record.
@@ -65,6 +71,9 @@ type Succession struct {
 	OtherShards bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
 
 	Backlog Backlog `cbor:"7,keyasint,omitzero" json:",omitzero"`
+
+	Cleanup *NewCleanup `cbor:"8,keyasint,omitempty" json:",omitempty"` // goes with Leaves, and removes those keys
+	Gained  []string    `cbor:"9,keyasint,omitempty" json:",omitempty"` // see Mapping
 }
 
 // Exclusions are the columns that must stay out of a cache, also when it takes all others.
@@ -82,20 +91,21 @@ func (x *Exclusions) inBounds() bool {
 }
 
 // succeed returns the residue of the new revision.
-func (s *cachesync) succeed(old Mapping, by *Succession) *Residue {
+func (s *State) succeed(old Mapping, by *Succession) *Residue {
 	if by == nil {
 		return nil
 	}
 	s.forgetKeys(by.Takes)
 	if by.Leaves && old.Name != "" {
-		s.leaveKeys(old)
+		s.leaveKeys(old, by.Cleanup)
+		s.beginPlannedCleanups()
 	}
 	return by.Residue
 }
 
-func (s *cachesync) leaveKeys(m Mapping) {
+func (s *cachesync) leaveKeys(m Mapping, planned *NewCleanup) {
 	left := FormerKeys{Mapping: m.Name, Token: s.nextToken(), Target: m.Target, Spec: m.Spec, Columns: m.Columns, Residue: m.Residue,
-		Tracked: m.Tracked}
+		Tracked: m.Tracked, Planned: planned}
 	if s.formerKeys.len() >= formerKeysMax {
 		oldest := slices.MinFunc(s.FormerKeys(""), func(a, b FormerKeys) int { return cmp.Compare(a.Token, b.Token) })
 		s.formerKeys.delete(oldest.ID())
@@ -103,9 +113,38 @@ func (s *cachesync) leaveKeys(m Mapping) {
 	s.formerKeys.set(left.ID(), left)
 }
 
-func (s *cachesync) forgetKeys(ids []string) {
+// forgetKeys ends the records of keys that are gone or in use again. Their planned cleanups end too, because without its record, a
+// cleanup could not tell Quiesce's values from those of other programs.
+func (s *State) forgetKeys(ids []string) {
 	for _, id := range ids {
+		left, _ := s.formerKeys.get(id)
+		if planned, _ := s.cleanups.get(left.Cleanup); s.isCleaning(left.Cleanup) {
+			planned.State, planned.Why = CleanupCancelled, "its keys are gone, or belong to a cache again"
+			s.putCleanup(planned)
+		}
 		s.formerKeys.delete(id)
+	}
+}
+
+// beginPlannedCleanups begins as many as there is room for. The others begin when a cleanup is done.
+func (s *State) beginPlannedCleanups() {
+	all := s.FormerKeys("")
+	room := plannedCleanupsMax
+	for _, left := range all {
+		if s.isCleaning(left.Cleanup) {
+			room--
+		}
+	}
+
+	for _, left := range all {
+		if left.Planned == nil || room <= 0 {
+			continue
+		}
+		if begun := left.Planned.apply(s.services); !begun.Refused() {
+			left.Planned, left.Cleanup = nil, begun.Cleanup.ID
+			s.formerKeys.set(left.ID(), left)
+			room--
+		}
 	}
 }
 

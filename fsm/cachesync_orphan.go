@@ -14,8 +14,13 @@ func (s *cachesync) keepOrphans(p Reconciliation, answer ApproveReconciliation) 
 	if p.ApprovalFor != ApproveOrphans {
 		return refuse(CodeNoApprovalNeeded, "the reconciliation asks for more repairs, and not about keys without a row")
 	}
-	if m, _ := s.mappings.get(p.Mapping); m.Revision != p.Revision {
+	m, _ := s.mappings.get(p.Mapping)
+	if m.Revision != p.Revision {
 		return refuse(CodeNoApprovalNeeded, "the cache has changed since the reconciliation asked")
+	}
+	if answer.SharesKeys {
+		m.SharesKeys = true
+		s.mappings.set(m.Name, m)
 	}
 
 	waiting := p.Keys.Orphan - min(p.Keys.Orphan, p.Keys.Removed)

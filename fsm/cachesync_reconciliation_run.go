@@ -366,6 +366,9 @@ type ApproveReconciliation struct {
 	// Gone goes with Keep. It is the leader's own answer: each of the keys has expired, was deleted, or has got a row.
 	Gone bool `cbor:"6,keyasint,omitempty" json:",omitempty"`
 
+	// SharesKeys goes with Keep, and sets that field of the mapping.
+	SharesKeys bool `cbor:"8,keyasint,omitempty" json:",omitempty"`
+
 	// MayBeLate accepts the approval of a reconciliation that the leader approves by itself, whatever its state is.
 	MayBeLate bool `cbor:"7,keyasint,omitempty" json:",omitempty"`
 }

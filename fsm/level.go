@@ -56,24 +56,41 @@ func levelIf(isSet bool) int {
 func (c PutCache) level() int { return c.Mapping.level() }
 
 func (c PutCache) reduced() Command {
-	c.Mapping = c.Mapping.withoutReformatted()
+	c.Mapping = c.Mapping.withoutNewFields()
 	return c
 }
 
-func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin || c.hasReformatted()) }
+func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin || c.Succession.hasNewFields()) }
 
-func (c PutMapping) reduced() Command { return c.withoutReformatted() }
+func (c PutMapping) reduced() Command { return c.withoutNewFields() }
 
-func (c PutMapping) hasReformatted() bool {
-	return c.Succession != nil && c.Succession.Residue != nil && len(c.Succession.Residue.Reformatted) > 0
+func (by *Succession) hasNewFields() bool {
+	if by == nil {
+		return false
+	}
+	hasReformatted := by.Residue != nil && len(by.Residue.Reformatted) > 0
+	return hasReformatted || by.Cleanup != nil || len(by.Gained) > 0
 }
 
-func (c PutMapping) withoutReformatted() PutMapping {
-	if c.hasReformatted() {
-		c.Succession = new(*c.Succession)
-		c.Succession.Residue = new(*c.Succession.Residue)
-		c.Succession.Residue.Reformatted = nil
+func (c PutMapping) withoutNewFields() PutMapping {
+	if !c.Succession.hasNewFields() {
+		return c
 	}
+
+	by := *c.Succession
+	by.Cleanup, by.Gained = nil, nil
+	if by.Residue != nil {
+		by.Residue = new(*by.Residue)
+		by.Residue.Reformatted = nil
+	}
+	c.Succession = &by
+	return c
+}
+
+func (c ApproveReconciliation) level() int { return levelIf(c.SharesKeys) }
+
+func (c ApproveReconciliation) reduced() Command {
+	c.SharesKeys = false
 	return c
 }
 
@@ -105,11 +122,11 @@ func (c SettleEvents) reduced() Command {
 }
 
 func (c ObserveTable) level() int {
-	return levelIf(c.NeedDamage|c.MissDamage != 0 || c.Misspelled != nil)
+	return levelIf(c.NeedDamage|c.MissDamage != 0 || c.Misspelled != nil || len(c.Gained) > 0)
 }
 
 func (c ObserveTable) reduced() Command {
-	c.Misspelled = nil
+	c.Misspelled, c.Gained = nil, nil
 	return c.withOldFlags()
 }
 

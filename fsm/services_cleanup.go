@@ -132,7 +132,8 @@ type NewCleanup struct {
 
 func (NewCleanup) kind() Kind { return kindNewCleanup }
 
-func (c NewCleanup) apply(s *services) Result {
+// CheckCleanup returns a refusal if a cleanup is invalid, or would remove the keys of a live service.
+func (s *services) CheckCleanup(c NewCleanup) Result {
 	if c.Target == "" || len(c.Target) > NameBytesMax || len(c.Mapping) > NameBytesMax || !validPatterns(c.Patterns) || c.DelayMs > CleanupDelayMaxMs || len(c.Reason) > ReasonBytesMax {
 		return refuse(CodeInvalid, "target, patterns, delay or reason out of bounds; a pattern begins with at least 2 literal bytes")
 	}
@@ -142,6 +143,13 @@ func (c NewCleanup) apply(s *services) Result {
 	if users := s.usersOf(c.Target, c.Patterns); len(users) > 0 && !c.DryRun {
 		r := refuse(CodePatternInUse, "live services use such keys: "+strings.Join(users, ", "))
 		r.Cleanup = &CleanupResult{Services: users}
+		return r
+	}
+	return Result{}
+}
+
+func (c NewCleanup) apply(s *services) Result {
+	if r := s.CheckCleanup(c); r.Refused() {
 		return r
 	}
 	if !roomInHistory(s.kernel, s.cleanups, CleanupsMax, func(old Cleanup) bool { return old.State.ended() }) {
@@ -289,9 +297,13 @@ func (c CheckpointCleanup) apply(s *State) Result {
 		v.State, v.Why = CleanupFailed, text.Clip(c.Failed, ErrorBytesMax)
 	case c.Done:
 		v.State = CleanupDone
-		s.forgetKeys(c.Emptied)
 	}
 	s.putCleanup(v)
+
+	if v.State == CleanupDone {
+		s.forgetKeys(c.Emptied)
+		s.beginPlannedCleanups()
+	}
 	return Result{Cleanup: &CleanupResult{ID: v.ID, State: v.State}}
 }
 

@@ -38,14 +38,15 @@ func (s *Server) listOrphans(ctx context.Context, query *orphanQuery) (*answer[a
 	out := &answer[api.Orphans]{Index: s.revision(), Body: api.Orphans{Keys: []api.Orphan{}}}
 	bounded, cancel := context.WithTimeout(ctx, orphanPageTimeout)
 	defer cancel()
-	keys, next, err := s.cfg.Reconciliations.Orphans(bounded, record, at)
+	page, next, err := s.cfg.Reconciliations.Orphans(bounded, record, at)
 	if err != nil {
 		return nil, problem(api.CodeTargetUnreachable, fmt.Sprintf("the keys could not be listed: %v; see `quiesce cache status %s`", err, record.Mapping))
 	}
 
 	var isSecret bool
 	s.view(func(v view) { isSecret = v.hasSecretKey(record.Mapping) })
-	for _, key := range keys {
+	out.Body.Covers = page.Covers
+	for _, key := range page.Keys {
 		if isSecret { // a scan can return a key twice, so the client must be able to tell keys apart
 			digest := sha256.Sum256([]byte(key.Key))
 			key.Key = fmt.Sprintf("%s %x", text.Hidden, digest[:6])

@@ -167,7 +167,7 @@ func (s *Server) approvalOf(id uint64, answer api.ApproveReconciliation) (fsm.Co
 		waiting := asking.Keys.Orphan - asking.Keys.Removed
 		answer.Limit = min(cmp.Or(answer.Limit, waiting), fsm.LeadersApproval-1)
 	}
-	return fsm.ApproveReconciliation{ID: id, Limit: answer.Limit, Keep: answer.Keep, WallMs: wallMs(), Queue: true,
+	return fsm.ApproveReconciliation{ID: id, Limit: answer.Limit, Keep: answer.Keep, SharesKeys: answer.Keep, WallMs: wallMs(), Queue: true,
 		MayBeLate: asking.Damage().IsRoutine() && !isAdopted && !answer.Keep}, nil
 }
 

@@ -169,8 +169,8 @@ func (f *fake) Nudge(source string) bool { return source == "shop" }
 
 func (f *fake) Progress() []ReconciliationProgress { return *f.progress.Load() }
 
-func (f *fake) Orphans(context.Context, fsm.Reconciliation, fsm.KeyCursor) ([]api.Orphan, fsm.KeyCursor, error) {
-	return []api.Orphan{{Key: "order:900", Content: "JSON", TTLMs: 60_000}}, fsm.KeyCursor{}, nil
+func (f *fake) Orphans(context.Context, fsm.Reconciliation, fsm.KeyCursor) (api.Orphans, fsm.KeyCursor, error) {
+	return api.Orphans{Keys: []api.Orphan{{Key: "order:900", Content: "JSON", TTLMs: 60_000}}}, fsm.KeyCursor{}, nil
 }
 
 func (f *fake) Agreement() []Agreement {

@@ -149,8 +149,8 @@ type Reconciliations interface {
 	Progress() []ReconciliationProgress
 	// Agreement returns how many keys were right some time after their events, since this node began to lead.
 	Agreement() []Agreement
-	// Orphans lists the keys without a row in Redis, from a cursor on.
-	Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.KeyCursor) ([]api.Orphan, fsm.KeyCursor, error)
+	// Orphans lists the keys without a row in Redis, from a cursor on. The caller encodes the next cursor.
+	Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.KeyCursor) (api.Orphans, fsm.KeyCursor, error)
 }
 
 // ReconciliationProgress is the progress of one running reconciliation.

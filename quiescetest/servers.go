@@ -31,8 +31,8 @@ func (noServers) KillTransaction(context.Context, string, string) (api.KillVerdi
 	return api.KillVerdict{}, httpapi.ErrTransactionNotFound
 }
 
-func (noServers) Orphans(context.Context, fsm.Reconciliation, fsm.KeyCursor) ([]api.Orphan, fsm.KeyCursor, error) {
-	return nil, fsm.KeyCursor{}, httpapi.ErrNoSources
+func (noServers) Orphans(context.Context, fsm.Reconciliation, fsm.KeyCursor) (api.Orphans, fsm.KeyCursor, error) {
+	return api.Orphans{}, fsm.KeyCursor{}, httpapi.ErrNoSources
 }
 
 func (noServers) Table(context.Context, string, string) (api.Table, error) {

@@ -68,11 +68,15 @@ type approval struct {
 }
 
 func (p *reconciliation) presentApproval() approval {
-	a := approval{isLeaders: p.logged.IsApprovedByLeader(), listed: p.memory.listing.Load(), left: p.logged.Removals - p.logged.Keys.Removed}
-	if a.listed == nil {
-		a.listed = loggedListing(p.logged)
+	return approval{isLeaders: p.logged.IsApprovedByLeader(), listed: p.memory.listingOf(p.logged), left: p.logged.Removals - p.logged.Keys.Removed}
+}
+
+// listingOf returns the keys of a reconciliation's last question, as far as this leader knows them.
+func (r *recollection) listingOf(record fsm.Reconciliation) *listing {
+	if listed := r.listing.Load(); listed != nil {
+		return listed
 	}
-	return a
+	return loggedListing(record)
 }
 
 // spend reports whether the approval covers a key, and counts the key towards the limit if so.

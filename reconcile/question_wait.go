@@ -239,3 +239,14 @@ func (t *Task) Orphans(ctx context.Context, record fsm.Reconciliation, at fsm.Ke
 	}
 	return keys, next, err
 }
+
+// Covers returns the number of keys that an approval would cover, if this leader knows only some keys of a question. Otherwise it returns 0.
+func (t *Task) Covers(record fsm.Reconciliation) uint64 {
+	if !asksAboutOrphans(record) {
+		return 0
+	}
+	if listed := t.memoryOf(record.ID).listingOf(record); !listed.isComplete {
+		return max(1, listed.digests.size())
+	}
+	return 0
+}

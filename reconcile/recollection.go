@@ -64,6 +64,12 @@ func (s *tupleSet) add(tuple ...string) {
 	}
 }
 
+func (s *tupleSet) size() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return uint64(len(s.hashes))
+}
+
 func (s *tupleSet) has(tuple ...string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -75,7 +75,7 @@ type Cache struct {
 	Why          string      `json:"why,omitempty" doc:"The same as a sentence, whose wording may change"`
 	Next         string      `json:"next,omitempty" doc:"The command that helps; absent if waiting does"`
 	Warning      string      `json:"warning,omitempty" doc:"A limit that it is about to reach"`
-	Note         string      `json:"note,omitempty" doc:"What else a person should know about its Redis, such as a command that the account may not use"`
+	Note         string      `json:"note,omitempty" doc:"What else a person should know, such as a new column that the values lack"`
 	Routine      bool        `json:"routine,omitempty" doc:"With target_silent and source_silent: no fault is known, and the leader may only not have asked the server again yet"`
 
 	SettledAgeMs *uint64 `json:"settled_age_ms,omitempty" doc:"For a cache that an application fills: no key holds, or can still get, an older form of a row whose last change was longer ago. Absent if there is no such time"`

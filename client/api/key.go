@@ -17,6 +17,7 @@ type KeyCheck struct {
 	Pending *Event      `json:"pending,omitempty" doc:"The pending event"`
 	Dead    *DeadLetter `json:"dead,omitempty"`
 	Fixed   *EventToken `json:"fixed,omitempty"`
+	Note    string      `json:"note,omitempty" doc:"Names the columns that the table has gained and the cache lacks"`
 
 	NeedsApproval bool `json:"needs_approval,omitempty" doc:"There is no row, and a key may hold data that exists only in Redis. Fix deletes it only with approve"`
 }

@@ -4,6 +4,7 @@ package api
 type Orphans struct {
 	Keys   []Orphan `json:"keys" doc:"A page may be empty although more follow, and a key may come twice"`
 	Cursor string   `json:"cursor,omitempty" doc:"Pass it to get the next page; absent on the last one"`
+	Covers uint64   `json:"covers,omitempty" doc:"Only if the leader knows just some keys of the open question: their number. An approval deletes those, and then the reconciliation asks about the others"`
 }
 
 // Orphan is a key without a row.

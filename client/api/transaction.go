@@ -38,6 +38,7 @@ type TransactionSource struct {
 	Reachable   bool     `json:"reachable"`
 	Missing     []string `json:"missing,omitempty" doc:"Privileges that the account lacks"`
 	Detail      string   `json:"detail,omitempty"`
+	Blind       bool     `json:"blind,omitempty" doc:"For ten seconds, the server has refused to list its transactions. The detail quotes its error"`
 	Killed      uint64   `json:"killed" doc:"Connections that this leader has killed"`
 	SeenAgeMs   uint64   `json:"seen_age_ms,omitempty" doc:"Time since the last reading"`
 
@@ -52,6 +53,9 @@ type LockWait struct {
 	Holders    []string `json:"holders,omitempty" doc:"Ids of the transactions that the server names as holders"`
 	Candidates []string `json:"candidates,omitempty" doc:"If it names none: ids of the oldest transactions that could hold the lock"`
 	Advice     string   `json:"advice,omitempty" doc:"If it names none: how to find the holder"`
+
+	Unlisted   int  `json:"unlisted,omitempty" doc:"Number of younger transactions that could hold the lock too"`
+	CannotKill bool `json:"cannot_kill,omitempty" doc:"The account lacks the privilege to end the holders"`
 }
 
 // KillTransaction is the request to end a transaction.

@@ -10,6 +10,8 @@ type Why struct {
 	Next     string `json:"next,omitempty" doc:"What an operator can do"`
 	Children []Why  `json:"children,omitempty"`
 	Past     bool   `json:"past,omitempty" doc:"The text describes an event, and since_ms says how long ago it happened"`
+
+	MarksCommands bool `json:"marks_commands,omitempty" doc:"Backticks in the text enclose commands. Otherwise they may belong to a name or a reason that a user has chosen"`
 }
 
 // Line returns the sentence, its first cause, and the first cause of that. It returns "" for nil.

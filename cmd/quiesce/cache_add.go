@@ -324,7 +324,13 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 		if spec.Table == "" && a.old == nil {
 			spec.Table = given
 		}
-		r.Spec, err = json.Marshal(spec)
+
+		// The JSON of a specification leaves an empty list out, but only that drops the filter of a cache.
+		withFilter := struct {
+			mapping.Spec
+			Where []mapping.Condition `json:"where,omitzero"`
+		}{spec, spec.Where}
+		r.Spec, err = json.Marshal(withFilter)
 		return r, err
 	}
 

@@ -155,6 +155,9 @@ func writeKeyCheck(w io.Writer, got api.KeyCheck) {
 	if got.Dead != nil {
 		fmt.Fprintf(w, "\ndead for %s: %s\n", span(got.Dead.AgeMs), plain(failureText(got.Dead.Failure, got.Dead.Detail)))
 	}
+	if got.Note != "" {
+		fmt.Fprintf(w, "\nnote: %s\n", plain(got.Note))
+	}
 	if got.Fixed != nil {
 		fmt.Fprintf(w, "\ndelivery enqueued, token %d\n", got.Fixed.Token)
 	}

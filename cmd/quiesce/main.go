@@ -64,6 +64,7 @@ func (c *cli) run(args []string) int {
 	defer c.shared.close()
 	root := c.root()
 	acceptDays(root)
+	refuseRepeats(root)
 	root.SetArgs(args)
 	root.SetOut(c.out)
 	root.SetErr(c.err)

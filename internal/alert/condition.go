@@ -88,7 +88,8 @@ func conditions(s *fsm.State, now uint64, lag time.Duration) map[subject]Notice 
 		return true
 	})
 	for mapping, p := range lastReconciliations(s) {
-		if n := p.Divergent(); n > 0 {
+		_, isDeclared := s.Mapping(mapping) // the reconciliations of a removed cache stay in the history
+		if n := p.Divergent(); n > 0 && isDeclared {
 			found[subject{Divergence, mapping}] = Notice{Kind: Divergence, State: Firing, Mapping: mapping, Count: n, Reconciliation: p.ID, Classes: classes(p)}
 		}
 	}

@@ -12,6 +12,11 @@ import (
 func Blockers(all api.Transactions) map[string][]api.Why {
 	bySource := map[string][]api.Why{}
 	for _, source := range all.Sources {
+		if source.Blind {
+			bySource[source.Source] = []api.Why{{
+				Text: sentence("In source " + source.Source + ", Quiesce cannot see whether sessions wait for locks, because of " + source.Detail),
+				Next: "To find a statement that has been running for long, as an administrator of MySQL, run: SHOW FULL PROCESSLIST"}}
+		}
 		for _, wait := range source.Waits {
 			bySource[source.Source] = append(bySource[source.Source], lockWait(source.Source, wait, all.Transactions))
 		}
@@ -39,7 +44,7 @@ func lockWait(source string, wait api.LockWait, listed []api.Transaction) api.Wh
 		for _, t := range suspects {
 			why.Text += fmt.Sprintf(" The transaction of %s blocks %s.", describeTransaction(t), counted(t.Waiters, "session"))
 			if t.ID == wait.Holders[0] {
-				why.Next = cmp.Or(whyNoKill(t), why.Next)
+				why.Next = cmp.Or(whyNoKill(t, wait), why.Next)
 			}
 		}
 		return why
@@ -48,6 +53,9 @@ func lockWait(source string, wait api.LockWait, listed []api.Transaction) api.Wh
 	why.Text += " MySQL does not say who holds it."
 	for _, t := range suspects {
 		why.Text += fmt.Sprintf(" It may be the transaction of %s.", describeTransaction(t))
+	}
+	if unlisted := wait.Unlisted + len(wait.Candidates) - len(suspects); unlisted > 0 {
+		why.Text += fmt.Sprintf(" %s could hold it, and %s not listed here.", counted(unlisted, "more transaction"), verb(unlisted, "is", "are"))
 	}
 	why.Next = wait.Advice
 	return why
@@ -61,13 +69,15 @@ func describeTransaction(t api.Transaction) string {
 	return fmt.Sprintf("connection %d (%s)", t.Thread, facts)
 }
 
-// whyNoKill returns advice for a transaction that no command can end, or "".
-func whyNoKill(t api.Transaction) string {
+// whyNoKill returns advice for a transaction that no command of Quiesce can end, or "".
+func whyNoKill(t api.Transaction, wait api.LockWait) string {
 	switch {
 	case t.Killed:
 		return "Wait until MySQL has rolled it back."
 	case t.Thread == 0:
 		return "Commit it or roll it back if XA RECOVER lists it. Otherwise wait until MySQL has rolled it back."
+	case wait.CannotKill:
+		return fmt.Sprint("Quiesce's account may not end connections, so as an administrator of MySQL, run: KILL CONNECTION ", t.Thread)
 	}
 	return ""
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 var cacheStates = map[string]string{
@@ -17,6 +18,7 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	w := api.Why{Text: c.Name + " is in step with its table."}
 	if c.State != api.CacheInStep {
 		w = api.Why{Text: sentence(fmt.Sprintf("%s %s: %s", c.Name, cmp.Or(cacheStates[c.State], "is "+c.State), c.Why)), Next: c.Next}
+		w.MarksCommands = hasCommand(c.Why) && c.Pause == nil // the reason for a pause is a user's text
 		if c.State == api.CacheBehind && c.CurrentAgeMs != nil {
 			w.SinceMs = max(1, *c.CurrentAgeMs)
 		}
@@ -41,11 +43,11 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	}
 	for _, remark := range []string{c.Warning, c.Note} {
 		if remark != "" {
-			w.Children = append(w.Children, api.Why{Text: sentence(remark)})
+			w.Children = append(w.Children, api.Why{Text: sentence(remark), MarksCommands: hasCommand(remark)})
 		}
 	}
 	if c.Unseen != "" {
-		w.Children = append(w.Children, api.Why{Text: sentence("The checks do not cover everything: " + c.Unseen)})
+		w.Children = append(w.Children, api.Why{Text: sentence("The checks do not cover everything: " + c.Unseen), MarksCommands: hasCommand(c.Unseen)})
 	}
 
 	for _, p := range open {
@@ -59,6 +61,8 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	}
 	return w
 }
+
+func hasCommand(advice string) bool { return len(text.Phrases(advice)) > 1 }
 
 // Reassures reports whether a count of differences must be left out, because "0 different" would contradict the cache's state.
 func Reassures(c api.Cache, different uint64) bool {
@@ -181,17 +185,22 @@ func Differences(p api.Reconciliation) uint64 {
 	return n
 }
 
-// repairs returns the words that say for how many of its differences a reconciliation has enqueued repairs, or "" for none. Only
-// the status of the cache shows whether they were delivered.
+// repairs returns the words that say what a reconciliation has done about its differences, or "" if it has done nothing. Only
+// the status of the cache shows whether its repairs were delivered.
 func repairs(p api.Reconciliation) string {
 	repaired := p.Counts.Repaired - min(p.Filled, p.Counts.Repaired)
+	var deleted uint64
 	if p.Keys != nil {
-		repaired += p.Keys.Removed
+		deleted = p.Keys.Removed
 	}
 
 	switch differences := Differences(p); {
-	case repaired == 0 || differences == 0 || p.UncheckedKeys > 0:
+	case repaired+deleted == 0 || differences == 0 || p.UncheckedKeys > 0:
 		return ""
+	case repaired == 0:
+		return ", and it has deleted " + counted(int(deleted), "key") + " without a row"
+	case deleted > 0:
+		return fmt.Sprintf(", and it has enqueued %s and deleted %s without a row", counted(int(repaired), "repair"), counted(int(deleted), "key"))
 	case repaired >= differences:
 		return ", for which it has enqueued repairs"
 	}

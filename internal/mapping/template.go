@@ -113,17 +113,9 @@ func (s Spec) Doubts() []Fault {
 		f.add("fold", "with lower, a key that has the row's own spelling is not removed; write both")
 	}
 	for i, text := range s.Templates() {
-		t, err := parseTemplate(s.members(text)[0], s.keyColumns())
-		if err != nil {
-			continue // Validate reports it
-		}
-		for j, part := range t.parts {
-			for _, sign := range []string{"$", "#"} { // as other languages write a variable in a text
-				if strings.HasSuffix(t.literals[j], sign) {
-					f.add(s.templateField(i), "each key will have a %s before the value of %s; "+
-						"if you do not want that, write {%[2]s} instead of %[1]s{%[2]s}", sign, s.keyColumns()[part])
-				}
-			}
+		if meant, isCode := s.MeantTemplate(text, s.keyColumns()); isCode {
+			f.add(s.templateField(i), "%s has a variable of a programming language, which each key will contain literally; "+
+				"if you do not want that, write %s", text, meant)
 		}
 	}
 	return f

@@ -43,7 +43,7 @@ func (v reconciliationsView) Agreement() []httpapi.Agreement {
 }
 
 // Orphans implements httpapi.Reconciliations.
-func (p *present) Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.KeyCursor) (keys []api.Orphan, next fsm.KeyCursor, err error) {
+func (p *present) Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.KeyCursor) (page api.Orphans, next fsm.KeyCursor, err error) {
 	w := p.use()
 	defer w.done()
 
@@ -54,7 +54,8 @@ func (p *present) Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.Key
 		if kind.Expires {
 			key.TTLMs = uint64(max(1, x.Value.TTLMillis))
 		}
-		keys = append(keys, key)
+		page.Keys = append(page.Keys, key)
 	}
-	return keys, next, err
+	page.Covers = w.reconciliations.task.Covers(of)
+	return page, next, err
 }

@@ -52,7 +52,7 @@ func (v transactionsView) Transactions(context.Context) api.Transactions {
 	for _, s := range status.Sources {
 		out.Sources = append(out.Sources, api.TransactionSource{
 			Source: s.Source, ThresholdMs: uint64(s.Threshold.Milliseconds()), Policy: string(s.Policy), Reachable: s.Reachable, Missing: s.Missing,
-			Detail: s.Detail, Killed: s.Killed, SeenAgeMs: uint64(s.SeenAge.Milliseconds()), Waits: lockWaits(s.Waits),
+			Detail: s.Detail, Blind: s.IsBlind, Killed: s.Killed, SeenAgeMs: uint64(s.SeenAge.Milliseconds()), Waits: lockWaits(s.Waits),
 		})
 	}
 	return out
@@ -60,7 +60,8 @@ func (v transactionsView) Transactions(context.Context) api.Transactions {
 
 func lockWaits(waits []reaper.Wait) (shown []api.LockWait) {
 	for _, w := range waits {
-		wait := api.LockWait{Sessions: w.Sessions, LongestMs: uint64(w.Longest.Milliseconds()), State: w.State, Advice: w.Advice}
+		wait := api.LockWait{Sessions: w.Sessions, LongestMs: uint64(w.Longest.Milliseconds()), State: w.State, Advice: w.Advice,
+			Unlisted: w.Unlisted, CannotKill: w.CannotKill}
 		for _, s := range w.Suspects {
 			if s.Waiters > 0 {
 				wait.Holders = append(wait.Holders, s.ID)

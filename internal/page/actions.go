@@ -82,7 +82,12 @@ var actions = map[string]action{
 	"resume-reconciliation": {"Resume", "", false, "The reconciliation is no longer paused.", "reconciliation", wish("reconciliations", "resume")},
 	"cancel-reconciliation": {"Cancel the reconciliation", "Reconciliation %s ends for good. Another one begins at the first row.", false, "The reconciliation is cancelled.", "reconciliation", wish("reconciliations", "cancel")},
 	"approve":               {"Approve", "Reconciliation %s may repair as many keys again.", false, "Further repairs were approved.", "reconciliation", wish("reconciliations", "approve")},
-	"delete-orphans":        {"Delete the keys", "", false, "The deletion of the keys was approved.", "reconciliation", wish("reconciliations", "approve")},
+	deleteOrphans: {"Delete the keys", "All keys that reconciliation %s has listed are deleted from Redis. " +
+		"If they hold data that exists only there, such as a guest's cart, that is lost.",
+		false, "The deletion of the keys was approved.", "reconciliation", wish("reconciliations", "approve")},
+	deleteKnownOrphans: {"Delete the known keys", "The leader knows only the first keys that reconciliation %s has listed, as happens with a long " +
+		"list after a change of leader. Those are deleted from Redis, and data that exists only there is lost. Then it lists the others, and asks once more.",
+		false, "The deletion of the known keys was approved. The reconciliation will ask about the others.", "reconciliation", wish("reconciliations", "approve")},
 	"keep-orphans": {"Keep the keys", "The keys without a row stay, and reconciliation %s ends. If one of them caches a deleted row, it stays stale.",
 		false, "The keys stay.", "reconciliation",
 		func(f form) (string, string, any) {
@@ -129,13 +134,18 @@ func (a action) back(on string, pk []string) url.Values {
 
 // confirm says what an action will do, and how its subject is now.
 func confirm(r *reader) data {
-	a, on := actions[r.query.Get("do")], r.query.Get("on")
+	name, on := r.query.Get("do"), r.query.Get("on")
+	if name == deleteOrphans {
+		r.still = true               // listing the keys is audited
+		name, _ = deletionFor(r, on) // the action checks again, and then reports the error
+	}
+	a := actions[name]
 	if a.Warning == "" {
 		r.note("There is no such action.")
 		return nil
 	}
 
-	out := data{"Action": a, "Warning": fmt.Sprintf(a.Warning, on), "Back": a.screen + "?" + a.back(on, r.query["pk"]).Encode()}
+	out := data{"Do": name, "Action": a, "Warning": fmt.Sprintf(a.Warning, on), "Back": a.screen + "?" + a.back(on, r.query["pk"]).Encode()}
 	if a.screen == "row" {
 		r.still = true // looking up a row is audited
 		out["Check"] = ask[api.KeyCheck](r, "/v1/keys/check", api.CheckKey{Mapping: on, PK: primaryKey(r.query["pk"])})
@@ -179,8 +189,8 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 		answer = &created
 	}
 	cluster := &reader{ctx: r.Context(), call: call}
-	if name == "delete-orphans" {
-		err = checkSameQuestion(cluster, f)
+	if name == deleteOrphans || name == deleteKnownOrphans {
+		err = checkSameQuestion(cluster, name, f)
 	}
 	if err == nil {
 		err = cluster.send(method, path, body, answer)

@@ -17,6 +17,9 @@ func activity(r *reader) data {
 		if switched := entry.Action + " " + strings.Join(entry.Details, " "); deeds[switched] != "" {
 			audit.Entries[i].Action, audit.Entries[i].Details = switched, nil
 		}
+		if name, isCache := strings.CutPrefix(entry.Subject, "mapping "); isCache && strings.HasPrefix(entry.Action, "outbox.") {
+			audit.Entries[i].Subject = "cache " + name
+		}
 	}
 	return data{"Audit": audit}
 }
@@ -50,10 +53,10 @@ var deeds = map[string]string{
 	"locks.force-release":         "Took a lock by force",
 	"locks.revoke":                "Asked for a lock back",
 	"locks.revoked":               "Took a lock that was not given back",
-	"mappings.check":              "Checked a mapping",
-	"mappings.delete":             "Removed a mapping",
-	"mappings.discard":            "Discarded the events of a mapping",
-	"mappings.put":                "Added or changed a mapping",
+	"mappings.check":              "Checked a cache",
+	"mappings.delete":             "Removed a cache",
+	"mappings.discard":            "Discarded the events of a cache",
+	"mappings.put":                "Added or changed a cache",
 	"outbox.dead":                 "Listed dead letters",
 	"outbox.discard":              "Discarded dead letters",
 	"outbox.list":                 "Listed pending changes",

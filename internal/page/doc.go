@@ -22,7 +22,7 @@
 //
 // A screen updates every second, or every 5 seconds at the slowest, for at most 256 viewers on each node. Rows, plans, and
 // the lists of tables, differences and failed rows do not update, because each reading of them is audited. Lists have 50
-// rows a page. Only the first 200 tables of a source are listed, and the filter finds the others. Servers appear by name,
+// rows a page, or 100 keys. Only the first 200 tables of a source are listed, and the filter finds the others. Servers appear by name,
 // without their addresses.
 //
 // The overview looks at the first 500 services, and explains at most 10 problems, each by its first cause. A failed rollout

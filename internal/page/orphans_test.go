@@ -2,7 +2,9 @@ package page
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"net/url"
+	"strings"
 	"testing"
 )
 
@@ -21,6 +23,35 @@ func TestOrphans_AreShownWithBothAnswersBeforeAnyDeletion(t *testing.T) {
 	if w := post(t.Context(), "do", url.Values{"do": {"delete-orphans"}, "on": {"7"}, "number": {"41"}}); w.Code != http.StatusConflict {
 		t.Errorf("an answer to an earlier question got the status %d, want a conflict", w.Code)
 	}
+}
+
+func TestOrphans_OfWhichTheLeaderKnowsOnlySomeAreDeletedAsSuch(t *testing.T) {
+	t.Parallel()
+	const question = `{"id":7,"index":41,"mapping":"a","state":"awaiting_approval","approval_for":"orphans"}`
+	const confirmation = "confirm?do=delete-orphans&on=7&number=41"
+	answers := map[string]string{"/v1/reconciliations/7": question, "/v1/reconciliations/7/orphans": `{"keys":[{"key":"a:1"}]}`}
+	wantTexts(t, answers, "orphans?id=7", "Delete the keys…", "!knows only")
+	wantTexts(t, answers, confirmation, `value="delete-orphans"`, "All keys")
+
+	answers["/v1/reconciliations/7/orphans"] = `{"keys":[{"key":"a:1"}],"covers":100}`
+	wantTexts(t, answers, "orphans?id=7", "knows only 100 of these keys")
+	wantTexts(t, answers, confirmation, `value="delete-known-orphans"`, "asks once more")
+
+	for action, want := range map[string]int{deleteOrphans: http.StatusConflict, deleteKnownOrphans: http.StatusSeeOther} {
+		r := httptest.NewRequest(http.MethodPost, nodeBase+"do", strings.NewReader("on=7&number=41&do="+action))
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		w := httptest.NewRecorder()
+		if answering(answers).ServeHTTP(w, r); w.Code != want {
+			t.Errorf("%s got the status %d, want %d", action, w.Code, want)
+		}
+	}
+}
+
+func TestWhy_ShowsOnlyItsOwnCommandsAsCommands(t *testing.T) {
+	t.Parallel()
+	const sentence = `"text":"a ` + "`quiesce cache rm products`" + ` b"`
+	wantTexts(t, map[string]string{"/v1/why": "{" + sentence + "}"}, "lock?name=a", "quiesce cache rm products", `!class="command"`)
+	wantTexts(t, map[string]string{"/v1/why": "{" + sentence + `,"marks_commands":true}`}, "lock?name=a", `class="command"`)
 }
 
 func TestScreens_OfferNothingThatCannotWork(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -120,7 +121,7 @@ var outsideLayout = regexp.MustCompile(`[^\n\t]+`)
 // purpose names a reconciliation by what it is for.
 func purpose(p api.Reconciliation) string {
 	switch {
-	case p.FillMissing && p.Cause != "" && p.Counts.Equal == 0:
+	case p.FillMissing && p.Cause != "" && p.Counts.Equal+p.Counts.Stale == 0:
 		return "first fill"
 	case p.FillMissing:
 		return "fill"
@@ -128,14 +129,21 @@ func purpose(p api.Reconciliation) string {
 	return strings.ReplaceAll(p.Mode, "_", " ")
 }
 
-// pages returns the links to the first and to the next page of a list, where there are such.
-func pages(query url.Values, cursor string) data {
+// pages returns the number of a list's page, and the links to the first and to the next page, where there are such. position has
+// further names and values for the link to the next page.
+func pages(query url.Values, cursor string, position ...string) data {
 	out, kept := data{}, []string{"name", query.Get("name"), "id", query.Get("id"), "prefix", query.Get("prefix")}
-	if query.Get("cursor") != "" {
+	number, _ := strconv.Atoi(query.Get("page")) // the first page has none
+	number = max(1, number)
+	if number > 1 || query.Get("cursor") != "" {
 		out["First"] = cmp.Or(link("", kept...), "?")
 	}
-	if cursor != "" {
-		out["Next"] = link("", append(kept, "cursor", cursor)...)
+
+	if hasNext := cursor != "" || (len(position) > 0 && position[1] != ""); hasNext {
+		out["Next"] = link("", slices.Concat(kept, position, []string{"cursor", cursor, "page", strconv.Itoa(number + 1)})...)
+	}
+	if len(out) > 0 {
+		out["Number"] = number
 	}
 	return out
 }

@@ -35,6 +35,9 @@ type SourceStatus struct {
 	Long      int           // transactions above the threshold
 	Oldest    time.Duration // age of the oldest open transaction
 	Waits     []Wait
+
+	// IsBlind means that the server has answered each reading with an error for so long that a long wait could hide behind it.
+	IsBlind bool
 }
 
 // Status is what this leader knows. It is empty on other nodes.
@@ -107,6 +110,7 @@ func (w *watcher) publish(reading mysql.Reading, untracked []Transaction) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.status.IsBlind = false
 	w.shown, w.seenAt, w.status.Waits = shown, time.Now(), w.waits.reports()
 	w.status.Reachable, w.status.Watched, w.status.Detail, w.status.Long, w.status.Oldest = true, true, "", long, oldest
 	if !reading.Whole {

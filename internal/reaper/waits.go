@@ -19,7 +19,7 @@ const (
 	// A session that gives up and tries again within this time counts as waiting on, as long as the suspects are still open.
 	retriedWithin = 30 * time.Second
 
-	suspectsMax = 3
+	suspectsMax = 5
 )
 
 // Wait describes the sessions that have waited long for one kind of lock.
@@ -31,6 +31,9 @@ type Wait struct {
 	// The server has named the suspects as holders if Advice is empty. Otherwise they are the oldest transactions that could be.
 	Suspects []Suspect
 	Advice   string
+	Unlisted int // further transactions that could hold the lock
+
+	CannotKill bool // the account may not end the holders
 }
 
 // Suspect is a transaction that holds a lock for which others wait, or may hold it.
@@ -146,7 +149,8 @@ func (w *watcher) lookAtTableWaits(ctx context.Context, open []mysql.Transaction
 
 	mayHold := func(t mysql.Transaction) bool { return firstSeen[t.Thread].IsZero() }
 	if len(waits) > 0 {
-		report.Advice, report.Suspects = w.reader.HowToFindHolder(false), w.oldestOf(open, mayHold)
+		report.Advice = w.reader.HowToFindHolder(false)
+		report.Suspects, report.Unlisted = w.candidates(open, mayHold)
 	}
 
 	stalled := slices.DeleteFunc(slices.Clone(waits), func(wait mysql.TableWait) bool {
@@ -164,10 +168,19 @@ func (w *watcher) lookAtTableWaits(ctx context.Context, open []mysql.Transaction
 
 func (w *watcher) lookAtRowWaits(ctx context.Context, open []mysql.Transaction, now time.Time) error {
 	report, err := w.findRowWait(ctx, open, now)
-	if err == nil {
-		w.waits.row.update(report, open, now)
+	if err != nil {
+		return err
 	}
-	return err
+
+	if hasHolder := report.Sessions > 0 && report.Advice == ""; hasHolder {
+		mayKill, _, err := w.reader.MayKill(ctx)
+		if err != nil {
+			return err
+		}
+		report.CannotKill = !mayKill
+	}
+	w.waits.row.update(report, open, now)
+	return nil
 }
 
 func (w *watcher) findRowWait(ctx context.Context, open []mysql.Transaction, now time.Time) (Wait, error) {
@@ -215,7 +228,7 @@ func (w *watcher) describeRowWait(waiters, open []mysql.Transaction, blockers ma
 	}
 	if len(report.Suspects) == 0 {
 		report.Advice = w.reader.HowToFindHolder(true)
-		report.Suspects = w.oldestOf(open, mayHoldRows)
+		report.Suspects, report.Unlisted = w.candidates(open, mayHoldRows)
 	}
 	return report
 }
@@ -253,6 +266,17 @@ func countWaiters(waiters, open []mysql.Transaction, blockers map[string][]strin
 		}
 	}
 	return counts
+}
+
+// candidates returns the oldest transactions that could hold a lock, and the number of all others that could.
+func (w *watcher) candidates(open []mysql.Transaction, mayHold func(mysql.Transaction) bool) (oldest []Suspect, unlisted int) {
+	for _, t := range open {
+		if mayHold(t) {
+			unlisted++
+		}
+	}
+	oldest = w.oldestOf(open, mayHold)
+	return oldest, unlisted - len(oldest)
 }
 
 // oldestOf returns the first transactions that fit, and are old enough to have caused a long wait.

@@ -135,11 +135,17 @@ func TestWaits_NameTheHolderOfARowOnlyIfTheServerDoes(t *testing.T) {
 					t.Fatalf("got %+v, want advice and the candidates %v", wait, want)
 				}
 				w.followAdvice(wait)
+				if !services.Value[bool](t, w.db, "SELECT @@performance_schema") {
+					if strings.Contains(wait.Advice, "GRANT") {
+						t.Errorf("no grant helps without the Performance Schema, but the advice is %q", wait.Advice)
+					}
+					return
+				}
 				wait = w.awaitWait(func(wait Wait) bool { return wait.Advice == "" })
 			}
 
-			if !slices.Equal(threadsIn(wait), []uint64{holder.thread}) || wait.Suspects[0].Waiters != 1 || wait.Sessions != 1 || wait.Advice != "" {
-				t.Errorf("got %+v, want one session that waits for connection %d", wait, holder.thread)
+			if !slices.Equal(threadsIn(wait), []uint64{holder.thread}) || wait.Suspects[0].Waiters != 1 || wait.Sessions != 1 || wait.Advice != "" || !wait.CannotKill {
+				t.Errorf("got %+v, want one session that waits for connection %d, which the account cannot end", wait, holder.thread)
 			}
 			if x, isShown := shown(w.task, holder.thread); !isShown || x.Waiters != 1 || x.User == "" {
 				t.Errorf("the holder is listed as %+v", x)
@@ -185,6 +191,34 @@ func TestWaits_OutsideInnoDBHaveOnlyCandidates(t *testing.T) {
 			services.ExecAll(w, holder, "UNLOCK TABLES", "COMMIT")
 			harness.Until(w, "the report has ended", func() bool { return len(w.waits()) == 0 })
 		})
+	}
+}
+
+func TestWaits_ListOrCountEveryCandidate(t *testing.T) {
+	tier.Full(t)
+	w := newWaitWorld(t)
+	for range suspectsMax + 1 {
+		w.session("BEGIN", "SELECT * FROM ledger")
+	}
+	w.session("BEGIN", "SELECT * FROM stock")
+	w.keepTrying("ALTER TABLE stock FORCE")
+
+	if wait := w.awaitWait(anyWait); len(wait.Suspects) > suspectsMax || len(wait.Suspects)+wait.Unlisted != suspectsMax+2 {
+		t.Errorf("%d candidates are listed and %d counted, want %d in all", len(wait.Suspects), wait.Unlisted, suspectsMax+2)
+	}
+}
+
+// MySQL 9 cannot read its table of sessions meanwhile.
+func TestWaits_AreSeenBesideAStatementWithAnEmoji(t *testing.T) {
+	tier.Full(t)
+	w := newWaitWorld(t)
+	holder := w.session("BEGIN", "SELECT * FROM stock")
+	w.keepTrying("SELECT '👍', SLEEP(60)")
+	w.keepTrying("ALTER TABLE stock FORCE")
+
+	w.awaitWait(func(wait Wait) bool { return slices.Contains(threadsIn(wait), holder.thread) })
+	if x, isShown := shown(w.task, holder.thread); !isShown || x.User == "" {
+		t.Errorf("the holder is listed as %+v", x)
 	}
 }
 

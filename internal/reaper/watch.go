@@ -1,6 +1,7 @@
 package reaper
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -26,7 +27,8 @@ type watcher struct {
 	logger *slog.Logger
 
 	failures   int
-	said       string // why the source cannot be read, as last logged
+	failsSince time.Time // the first of those
+	said       string    // why the source cannot be read, as last logged
 	tracked    map[key]*tracked
 	waits      waitWatch
 	lost       map[string]bool // instances that were lost at the last reading
@@ -104,7 +106,9 @@ func (w *watcher) look(ctx context.Context) time.Duration {
 
 // fail stores why the source cannot be read, and logs it once.
 func (w *watcher) fail(err error) {
-	w.failures++
+	if w.failures++; w.failures == 1 {
+		w.failsSince = time.Now()
+	}
 	why := reason(err)
 	if errors.Is(err, mysql.ErrLacksProcess) {
 		w.lacks(privilegeProcess)
@@ -116,6 +120,7 @@ func (w *watcher) fail(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.status.Reachable, w.status.Watched, w.status.Detail, w.status.Long, w.status.Oldest = errors.Is(err, mysql.ErrLacksProcess), false, why, 0, 0
+	w.status.IsBlind = why == mysql.QuoteError(err) && time.Since(w.failsSince) >= waitCountsAfter
 	w.shown, w.status.Waits = nil, nil // it is unknown which of them are still open
 	for j := range w.jobs {
 		j.waits(why, w.task.config.UnreachableMax)
@@ -130,14 +135,14 @@ func (w *watcher) recovered() {
 	w.has(privilegeProcess)
 }
 
-// reason returns a class of failure. It never returns the driver's text, which may contain addresses and accounts.
+// reason returns a class of failure, or else quotes MySQL. It never returns the driver's text, which may contain addresses and accounts.
 func reason(err error) string {
 	for _, class := range []error{mysql.ErrLacksProcess, mysql.ErrAccountLimit, mysql.ErrUnreachable, mysql.ErrDenied} {
 		if errors.Is(err, class) {
 			return class.Error()
 		}
 	}
-	return "failed"
+	return cmp.Or(mysql.QuoteError(err), "failed")
 }
 
 // lacks stores a missing privilege, and logs it once.

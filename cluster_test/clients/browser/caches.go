@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -238,20 +239,76 @@ func (w *world) deletion(t harness.T) {
 	w.cluster.AwaitReady()
 
 	w.press(t, "Look at the keys, and decide", enter)
-	w.await(t, "carts:300", "Cancel the reconciliation")
+	w.await(t, "Page 1", "Cancel the reconciliation")
 	w.shoot(t, "deletion")
-	if rows := must(t, w.tab, chromedp.Evaluate[int](`document.querySelectorAll("tbody tr").length`)); rows != 301 {
-		t.Errorf("the page lists %d keys, want the 301 of the question", rows)
+	if keys := w.listedKeys(t); len(keys) != 301 || slices.Contains(keys, "carts:4711") {
+		t.Errorf("the pages list %d keys, want the 301 of the question", len(keys))
 	}
 
-	w.press(t, "Delete the keys", enter)
+	w.deleteKeys(t, "All keys that reconciliation", "Delete the keys")
 	w.await(t, "Keys deleted", "301", "Look at the keys, and decide")
 	w.press(t, "Look at the keys, and decide", enter)
 	w.await(t, "carts:4711")
 	w.lacks(t, "carts:300")
-	w.press(t, "Delete the keys", enter)
+	w.deleteKeys(t, "All keys that reconciliation", "Delete the keys")
+	w.await(t, "is done", "it has deleted")
+	w.lacks(t, "enqueued repairs")
+
+	// The log has no room for the keys of a question as large as this one.
+	_, err := cache.Pipelined(t.Context(), func(all redis.Pipeliner) error {
+		for id := range 12_000 {
+			all.Set(t.Context(), fmt.Sprint("carts:", id), fmt.Sprintf(`{"id":%d}`, id), 0)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.open(t, "cache?name=carts")
+	w.press(t, "Repair all rows", enter)
+	w.await(t, "Every row of carts")
+	w.press(t, "Repair all rows", enter)
+	w.await(t, "Look at the keys, and decide")
+	w.press(t, "Look at the keys, and decide", enter)
+	w.await(t, "Page 1")
+	w.cluster.Must(harness.Request{Method: http.MethodPost, Path: "/v1/cluster/transfer"}, nil)
+	w.cluster.AwaitReady()
+
+	w.deleteKeys(t, "asks once more", "Delete the known keys")
+	w.await(t, "Keys deleted", "Look at the keys, and decide")
+	w.press(t, "Look at the keys, and decide", enter)
+	w.await(t, "Page 1")
+	w.deleteKeys(t, "All keys that reconciliation", "Delete the keys")
 	w.await(t, "is done")
+	if left := cache.Keys(t.Context(), "carts:*").Val(); len(left) > 0 {
+		t.Errorf("%d keys are left, want none", len(left))
+	}
 	w.Must(t, "quiesce cache rm carts --yes")
+}
+
+// listedKeys goes through all pages of a question, and returns each key once.
+func (w *world) listedKeys(t harness.T) (keys []string) {
+	for page := 2; ; page++ {
+		shown := must(t, w.tab, chromedp.Evaluate[[]string](`[...document.querySelectorAll("tbody th")].map(cell => cell.textContent)`))
+		if len(shown) > 100 {
+			t.Errorf("a page has %d keys, want at most 100", len(shown))
+		}
+		keys = append(keys, shown...)
+
+		if !must(t, w.tab, chromedp.Evaluate[bool](`document.querySelector("a[rel=next]") !== null`)) {
+			slices.Sort(keys)
+			return slices.Compact(keys)
+		}
+		w.press(t, "Next page", enter)
+		w.await(t, fmt.Sprint("Page ", page))
+	}
+}
+
+// deleteKeys presses the button below a question, and confirms the warning that follows.
+func (w *world) deleteKeys(t harness.T, warning, confirmation string) {
+	w.press(t, "Delete the keys", enter)
+	w.await(t, warning)
+	w.press(t, confirmation, enter)
 }
 
 func (w *world) chartsOfCache(t harness.T) {

@@ -239,6 +239,14 @@ func (w *world) markup(t harness.T) {
 	if n := must(t, w.tab, chromedp.Evaluate[int](`document.querySelectorAll("main img").length`)); n > 0 {
 		t.Error("the name has become an image")
 	}
+
+	const commandLike = "a `quiesce cache rm products` b"
+	w.hold(t, commandLike)
+	w.open(t, "lock?name="+url.QueryEscape(commandLike))
+	w.await(t, commandLike+" has no waiters")
+	if n := must(t, w.tab, chromedp.Evaluate[int](`document.querySelectorAll("code.command").length`)); n > 0 {
+		t.Error("a part of the name has become a command")
+	}
 }
 
 // signIn also shows that the console is heard: the browser logs the status 401 of the form.

@@ -50,9 +50,8 @@ func (o *OutboxSource) countEndedDDL(ctx context.Context) (ddlCounts, error) {
 		return nil, err
 	}
 
-	const question = "SELECT INFO AS statement FROM information_schema.PROCESSLIST WHERE INFO LIKE '%quiesce_outbox%'"
-	err = o.source.eachVia(ctx, o.source.pool, question, nil, func(cell map[string]string) {
-		if mayReplace.MatchString(cell["statement"]) {
+	err = o.source.eachSession(ctx, o.source.pool, "INFO", "INFO LIKE '%quiesce_outbox%'", func(cell map[string]string) {
+		if statement := strings.ToLower(cell["info"]); strings.Contains(statement, "quiesce_outbox") && mayReplace.MatchString(statement) {
 			counts = nil
 		}
 	})

@@ -62,16 +62,19 @@ var statesBeforeCommit = []string{"Waiting for table metadata lock", "altering t
 // RunningDDL returns how many of the statements that have begun may still be running, and how many of these certainly have had no effect yet.
 // Without PROCESS, the account sees only its own sessions.
 func (o *OutboxSource) RunningDDL(ctx context.Context) (possible, certain DDLCount, err error) {
-	const question = `SELECT INFO AS statement, STATE AS state FROM information_schema.PROCESSLIST WHERE COMMAND <> 'Prepare' AND (
+	const condition = `COMMAND <> 'Prepare' AND (
 		INFO LIKE '%truncate%' OR INFO LIKE '%alter%' OR INFO LIKE '%rename%' OR INFO LIKE '%drop%' OR INFO LIKE '%replace%' OR INFO LIKE '%trigger%')`
-	err = o.source.eachVia(ctx, o.source.pool, question, nil, func(cell map[string]string) {
+	err = o.source.eachSession(ctx, o.source.pool, "COMMAND, INFO, STATE", condition, func(cell map[string]string) {
+		if cell["command"] == "Prepare" {
+			return
+		}
 		count := func(n *int, pattern *regexp.Regexp) {
-			if pattern.MatchString(cell["statement"]) {
+			if pattern.MatchString(cell["info"]) {
 				*n++
 			}
 		}
 
-		if !isTriggerDDL.MatchString(cell["statement"]) { // DROP TRIGGER drops no table
+		if !isTriggerDDL.MatchString(cell["info"]) { // DROP TRIGGER drops no table
 			count(&possible.Tables, mayBeTableDDL)
 		}
 		count(&possible.Triggers, mayBeTriggerDDL)

@@ -137,6 +137,20 @@ func filtered(err error) error {
 	return &safe
 }
 
+// QuoteError returns the server's own error without any name or value in it, or "" if an error is not the server's.
+func QuoteError(err error) string {
+	server, isServers := errors.AsType[*mysql.MySQLError](err)
+	if !isServers {
+		return ""
+	}
+
+	quote := fmt.Sprintf("MySQL error %d: %s", server.Number, secret.MySQLMessage(0, server.Message))
+	if server.Number == errorCannotConvert {
+		quote += " (MySQL 9 cannot list its transactions while one of them runs a statement with an emoji or raw bytes)"
+	}
+	return quote
+}
+
 func classify(err error) error {
 	if server, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		return numbers[server.Number]

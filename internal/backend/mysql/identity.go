@@ -145,3 +145,12 @@ func (s *Source) oneVia(ctx context.Context, conn *sql.Conn, question string, in
 	defer cancel()
 	return conn.QueryRowContext(ctx, question).Scan(into...)
 }
+
+// LocalZone returns the name of the time zone in which the server fills a DATETIME for a new session, or "" if that is UTC all year.
+func (s *Source) LocalZone(ctx context.Context) (name string, err error) {
+	const question = `SELECT IF(
+		CONVERT_TZ('2030-01-15', '+00:00', @@global.time_zone) = '2030-01-15' AND CONVERT_TZ('2030-07-15', '+00:00', @@global.time_zone) = '2030-07-15',
+		'', IF(@@global.time_zone = 'SYSTEM', @@system_time_zone, @@global.time_zone))`
+	err = s.one(ctx, question, &name)
+	return name, s.wrap(ctx, err)
+}

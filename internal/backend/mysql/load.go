@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"strconv"
+	"strings"
 	"sync"
 )
 
@@ -35,8 +36,12 @@ func (s *Source) ThreadsRunning(ctx context.Context) (int, error) {
 
 // listedDumps returns the number of threads that send the binary log. An account without PROCESS sees only its own.
 func (s *Source) listedDumps(ctx context.Context) (n int) {
-	const question = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'"
-	_ = s.one(ctx, question, &n) // otherwise they count as load
+	// After an error, they count as load.
+	_ = s.eachSession(ctx, s.pool, "COMMAND", "COMMAND LIKE 'Binlog Dump%'", func(cell map[string]string) {
+		if strings.HasPrefix(cell["command"], "Binlog Dump") {
+			n++
+		}
+	})
 	return n
 }
 

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +23,7 @@ const (
 
 	transactionsTimeout = 5 * time.Second // of one call, because the server may be overloaded
 	processesMax        = 500             // ids in one statement
+	readTries           = 4
 	startTries          = 3
 )
 
@@ -113,6 +115,9 @@ type TransactionReader struct {
 	turns    *turns
 	proofs   uint64 // counts the readings
 	ownSeen  bool   // the last reading had a transaction of the reader, while that ran this very reading
+
+	hasInstruments bool // the Performance Schema is on; otherwise its tables are empty
+	mayNotSeeWaits bool // the server has refused the last question about waits for rows
 }
 
 // OpenTransactions checks the configuration. It does not connect. The database of the DSN is optional and not used. Readers
@@ -209,8 +214,8 @@ func (r *TransactionReader) connect(ctx context.Context) error {
 	if _, err := conn.ExecContext(ctx, "SET time_zone = 'SYSTEM'"); err != nil {
 		return err
 	}
-	const identify = "SELECT CONNECTION_ID(), CONCAT_WS('/', @@server_id, @@hostname, @@port), CURRENT_USER(), @@version"
-	if err := conn.QueryRowContext(ctx, identify).Scan(&r.thread, &r.life.Server, &r.user, &r.version); err != nil {
+	const identify = "SELECT CONNECTION_ID(), CONCAT_WS('/', @@server_id, @@hostname, @@port), CURRENT_USER(), @@version, @@performance_schema"
+	if err := conn.QueryRowContext(ctx, identify).Scan(&r.thread, &r.life.Server, &r.user, &r.version, &r.hasInstruments); err != nil {
 		return err
 	}
 	// The upper bits of UUID_SHORT() have the second of the start. The SDK uses it because it costs less than startOf.
@@ -313,7 +318,17 @@ const selectTransactions = "UNIX_TIMESTAMP(), trx_id, trx_mysql_thread_id, UNIX_
 	" WHERE NOT (trx_is_read_only AND IS_USED_LOCK(CONCAT('" + snapshotLock + "', trx_mysql_thread_id)) <=> trx_mysql_thread_id)" +
 	" ORDER BY trx_started LIMIT ?"
 
+// rows reads INNODB_TRX. It tries again if MySQL 9 stumbles over a statement, because most statements have ended a moment later.
 func (r *TransactionReader) rows(ctx context.Context, statementsFrom time.Duration) (Reading, error) {
+	for try := 1; ; try++ {
+		reading, err := r.rowsOnce(ctx, statementsFrom)
+		if serverError(err) != errorCannotConvert || try == readTries || r.pause(ctx) != nil {
+			return reading, err
+		}
+	}
+}
+
+func (r *TransactionReader) rowsOnce(ctx context.Context, statementsFrom time.Duration) (Reading, error) {
 	defer func() { r.lastRead = time.Now() }()
 	defer r.turns.ended()
 	r.proofs++
@@ -390,20 +405,12 @@ func (r *TransactionReader) someProcesses(ctx context.Context, threads []uint64,
 	for i, thread := range threads {
 		ids[i] = strconv.FormatUint(thread, 10)
 	}
-	rows, err := r.conn.QueryContext(ctx, "SELECT ID, USER, HOST, COMMAND, TIME FROM information_schema.PROCESSLIST WHERE ID IN ("+strings.Join(ids, ",")+")")
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var id uint64
-		var p Process
-		var elapsed sql.NullInt64
-		if err := rows.Scan(&id, &p.User, &p.Host, &p.Command, &elapsed); err != nil {
-			return err
+
+	return r.source.eachSession(ctx, r.conn, "ID, USER, HOST, COMMAND, TIME", "ID IN ("+strings.Join(ids, ",")+")", func(cell map[string]string) {
+		if slices.Contains(ids, cell["id"]) {
+			id, _ := strconv.ParseUint(cell["id"], 10, 64) // the server's own numbers
+			elapsed, _ := strconv.ParseInt(cell["time"], 10, 64)
+			found[id] = Process{User: cell["user"], Host: cell["host"], Command: cell["command"], Time: seconds(elapsed)}
 		}
-		p.Time = seconds(elapsed.Int64)
-		found[id] = p
-	}
-	return rows.Err()
+	})
 }

@@ -2,6 +2,8 @@ package mysql
 
 import (
 	"context"
+	"errors"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -16,19 +18,31 @@ type TableWait struct {
 
 // TableWaits returns the waits that INNODB_TRX does not show. It leaves out GET_LOCK, in which a standby waits on purpose.
 func (r *TransactionReader) TableWaits(ctx context.Context) (waits []TableWait, err error) {
-	const question = "SELECT ID AS id, STATE AS state, TIME AS seconds FROM information_schema.PROCESSLIST " +
-		"WHERE STATE LIKE 'Waiting for % lock' OR STATE = 'Waiting for table flush'"
-	err = r.ask(ctx, question, func(cell map[string]string) {
+	if r.conn == nil {
+		return nil, errNoConnection
+	}
+
+	const condition = "STATE LIKE 'Waiting for % lock' OR STATE = 'Waiting for table flush'"
+	err = r.source.eachSession(ctx, r.conn, "ID, STATE, TIME", condition, func(cell map[string]string) {
+		if !waitingState.MatchString(cell["state"]) {
+			return
+		}
 		thread, _ := strconv.ParseUint(cell["id"], 10, 64) // the server's own numbers
-		elapsed, _ := strconv.ParseInt(cell["seconds"], 10, 64)
+		elapsed, _ := strconv.ParseInt(cell["time"], 10, 64)
 		waits = append(waits, TableWait{Thread: thread, State: cell["state"], Time: seconds(elapsed)})
 	})
-	return waits, err
+	return waits, r.unlessRefused(err)
 }
+
+var waitingState = regexp.MustCompile(`(?i)^Waiting for (.* lock|table flush)$`)
 
 // RowLockWaits returns the transactions for which each waiting one waits, all by their Trx. It is empty if the server does not tell
 // this account.
 func (r *TransactionReader) RowLockWaits(ctx context.Context) (map[string][]string, error) {
+	if r.conn == nil {
+		return nil, errNoConnection
+	}
+
 	question := "SELECT REQUESTING_ENGINE_TRANSACTION_ID AS waiter, BLOCKING_ENGINE_TRANSACTION_ID AS holder FROM performance_schema.data_lock_waits"
 	if r.isMariaDB() {
 		question = "SELECT requesting_trx_id AS waiter, blocking_trx_id AS holder FROM information_schema.INNODB_LOCK_WAITS"
@@ -36,9 +50,11 @@ func (r *TransactionReader) RowLockWaits(ctx context.Context) (map[string][]stri
 	}
 
 	blockers := map[string][]string{}
-	return blockers, r.ask(ctx, question+" LIMIT "+strconv.Itoa(inspectRowsMax), func(cell map[string]string) {
+	err := r.source.eachVia(ctx, r.conn, question+" LIMIT "+strconv.Itoa(inspectRowsMax), nil, func(cell map[string]string) {
 		blockers[cell["waiter"]] = append(blockers[cell["waiter"]], cell["holder"])
 	})
+	r.mayNotSeeWaits = errors.Is(err, ErrDenied)
+	return blockers, r.unlessRefused(err)
 }
 
 // HowToFindHolder returns advice for a wait whose holder the server has not named. It ends with a statement.
@@ -47,10 +63,15 @@ func (r *TransactionReader) HowToFindHolder(ofRow bool) string {
 	switch {
 	case ofRow && r.isMariaDB():
 		return "to see the holder, " + asAdministrator + "SELECT * FROM sys.innodb_lock_waits"
-	case ofRow:
+	case ofRow && r.hasInstruments && r.mayNotSeeWaits:
 		return "to let Quiesce name the holder, " + asAdministrator + "GRANT SELECT ON performance_schema.data_lock_waits TO " + accountName(r.user)
+	case ofRow:
+		return "to see which transactions hold row locks, " + asAdministrator + "SHOW ENGINE INNODB STATUS"
 	case r.isMariaDB(): // INSTALL SONAME would itself wait behind the lock of a backup
 		return "with the setting plugin_load_add = metadata_lock_info, information_schema.METADATA_LOCK_INFO names the holder; without it, " +
+			asAdministrator + "SHOW FULL PROCESSLIST"
+	case !r.hasInstruments:
+		return "with the setting performance_schema = ON, performance_schema.metadata_locks names the holder; without it, " +
 			asAdministrator + "SHOW FULL PROCESSLIST"
 	}
 	return "to see the holder, " + asAdministrator + "SELECT PROCESSLIST_ID, OBJECT_TYPE, OBJECT_NAME, LOCK_TYPE, LOCK_STATUS " +
@@ -59,13 +80,8 @@ func (r *TransactionReader) HowToFindHolder(ofRow bool) string {
 
 func (r *TransactionReader) isMariaDB() bool { return strings.Contains(r.version, "MariaDB") }
 
-// ask runs a query on the connection of the last reading. If the server refuses it, there are no rows.
-func (r *TransactionReader) ask(ctx context.Context, question string, take func(cell map[string]string)) error {
-	if r.conn == nil {
-		return errNoConnection
-	}
-
-	err := r.source.eachVia(ctx, r.conn, question, nil, take)
+// unlessRefused returns nil if the server has only refused a query, which then has no rows. After any other error, it closes the connection.
+func (r *TransactionReader) unlessRefused(err error) error {
 	if err == nil || ErrorNumber(err) != 0 {
 		return nil
 	}

@@ -74,6 +74,7 @@ func Examine(ctx context.Context, reader *shard.Reader, target rediscache.Target
 	}
 	t.zone = rule.Spec().Zone
 	counter := newTallier(t, target, rule, others)
+	counter.mainTables = newMainTables(reader, t, rule, others)
 	samples, whole, err := sampleKeys(ctx, cmp.Or[shard.Rows](t.shards, t.source), counter)
 	if err != nil {
 		return nil, false, err

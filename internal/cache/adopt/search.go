@@ -3,6 +3,7 @@ package adopt
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -64,7 +65,10 @@ func (w *watch) beginSearch(ctx context.Context) {
 		w.failSearch(err)
 		return
 	}
-	x.counter = newTallier(t, w.target, w.rule, w.cachesOf(spec.Target))
+	others := slices.DeleteFunc(w.cachesOf(spec.Target), func(c Cache) bool { return c.Name == w.record.Name })
+	x.counter = newTallier(t, w.target, w.rule, others)
+	x.counter.mainTables = newMainTables(w.Rows, t, w.rule, others)
+	x.counter.sharesKeys = w.record.SharesKeys
 }
 
 // countKeys adds the next keys to the tallies of their templates.

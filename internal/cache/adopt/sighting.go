@@ -13,6 +13,7 @@ import (
 const (
 	searchEvery = 500 * time.Millisecond // at most, while a template has had no key
 	verifiedMax = 100                    // keys of one template whose rows are looked up in a round
+	keptMax     = 1_000                  // further ones that a person has declared to be other data
 	goneAfter   = 24 * time.Hour
 )
 
@@ -107,7 +108,7 @@ func (x *sighting) needsScan(spec mapping.Spec) bool {
 
 func (x *sighting) wantsKeys(spec mapping.Spec, at int) bool {
 	counted := x.counts[at]
-	hasEnough := counted.keys() >= verifiedMax || (counted.keys() >= samplesMax && counted.Confirms())
+	hasEnough := counted.keys()-counted.kept >= verifiedMax || counted.kept >= keptMax || (counted.keys() >= samplesMax && counted.Confirms())
 	return !hasEnough && !slices.Contains(x.constant, at) && !slices.Contains(spec.MayBeAbsent, spec.Templates()[at])
 }
 

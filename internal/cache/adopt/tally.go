@@ -20,11 +20,12 @@ type Tally struct {
 	withRow      int
 	rowless      int
 	placeholders int // they have no row, and say so
+	kept         int // they have no row, and a person has said that there is other data among them
 	unfit        int // they have the template's fixed text, but no row can have such a key
 	example      string
 }
 
-func (t Tally) keys() int { return t.withRow + t.rowless + t.placeholders + t.unfit }
+func (t Tally) keys() int { return t.withRow + t.rowless + t.placeholders + t.kept + t.unfit }
 
 // Confirms reports whether the template seems to be the application's.
 func (t Tally) Confirms() bool { return t.withRow > t.rowless && t.withRow >= min(t.unfit, samplesMax) }
@@ -36,7 +37,8 @@ func (t Tally) refutes() bool { return t.unfit >= samplesMax && t.withRow < samp
 // Doubt returns what speaks against a template, or "".
 func (t Tally) Doubt(template string, withExample bool) string {
 	if t.keys() > t.unfit && t.withRow <= t.rowless && t.unfit <= t.rowless {
-		return "most keys of the form " + template + " have no row, so the template may have the wrong column or spelling"
+		return "most keys of the form " + template + " have no row, so the template may have the wrong column or spelling " +
+			"(if they are other data, name them under keep)"
 	}
 	if t.unfit == 0 {
 		return ""
@@ -44,7 +46,7 @@ func (t Tally) Doubt(template string, withExample bool) string {
 	doubt := fmt.Sprintf("%d of %s that were examined look like %s but do not fit it, so no change removes them",
 		t.unfit, text.Count(uint64(t.keys()), "key"), template)
 	if withExample && !secret.InTemplate(template) {
-		doubt += ", for example " + text.Escape(text.Clip(masked(t.example), shownKeyBytesMax))
+		doubt += ", for example " + text.Inert(text.Clip(masked(t.example), shownKeyBytesMax))
 	}
 	return doubt
 }
@@ -57,6 +59,9 @@ type tallier struct {
 	outlines  []*regexp.Regexp
 	verifiers []func(context.Context, string) (bool, error)
 	lookups   int // of keys that fit several templates
+
+	sharesKeys bool        // see fsm.Mapping
+	mainTables *mainTables // nil if there are no other caches to ask
 }
 
 // ambiguousKeysMax limits those lookups, because a template may have no key at all.
@@ -152,6 +157,15 @@ func (x *tallier) count(ctx context.Context, tally *Tally, at int, key string) e
 	}
 	if hasRow || err != nil || x.rule.Spills(tuple) { // in the last case the key has a longer form
 		return err
+	}
+
+	if x.mainTables.have(ctx, at, key) {
+		tally.withRow++
+		return nil
+	}
+	if x.sharesKeys || x.rule.Spec().Keeps(key) {
+		tally.kept++
+		return nil
 	}
 
 	values, err := peek(ctx, x.target, []string{key})

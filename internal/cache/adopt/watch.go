@@ -49,6 +49,9 @@ func (w *watch) follow(m fsm.Mapping) {
 			w.rule = rule
 		}
 	}
+	if m.SharesKeys && !w.record.SharesKeys { // the person's answer may have ended the doubt about a template
+		w.sighting.round = round{}
+	}
 	w.record = m
 }
 

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -16,7 +17,7 @@ var (
 	ErrTableChanged      = errors.New("the cache does not fit its table")
 )
 
-// PublicReason returns a class of failure. It never returns the driver's text, which may contain addresses and
+// PublicReason returns a class of failure, or else quotes MySQL. It never returns the driver's text, which may contain addresses and
 // accounts.
 func PublicReason(err error) string {
 	if failure := address.FailureOf(err); failure != nil {
@@ -32,7 +33,7 @@ func PublicReason(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return "no answer in time"
 	}
-	return "failed"
+	return cmp.Or(mysql.QuoteError(err), "failed")
 }
 
 // unreachable is ErrSourceUnreachable or ErrTargetUnreachable with a text that anybody may read.

@@ -268,5 +268,11 @@ func (m Mappings) Look(ctx context.Context, record fsm.Mapping, key string) (api
 		}
 		return api.KeyCheck{}, fmt.Errorf("%w: declare the cache again", ErrTableChanged)
 	}
+
+	// Somebody who looks at a key right after a migration should not have to wait for the regular check of the table.
+	if err == nil && rule.NeedsRow() {
+		now, _ := m.tables.lookLately(ctx, record)
+		shown.Note = explain.MissingColumns(now)
+	}
 	return shown, edgeError(err)
 }

@@ -41,13 +41,16 @@ func (m Mappings) predecessorsOf(name string, planned *mapping.Mapping) (all []p
 }
 
 // succession returns what a planned mapping leaves behind and inherits.
-func (m Mappings) succession(name string, planned *mapping.Mapping) *fsm.Succession {
+func (m Mappings) succession(name string, planned *mapping.Mapping, columns []byte) *fsm.Succession {
 	var present fsm.Mapping
 	m.log.View(func(s *fsm.State) { present, _ = s.Mapping(name) })
 	old := mapping.SpecOf(present.Spec)
 	next := fsm.Succession{Leaves: old.Mode == mapping.WriteThrough, Backlog: m.backlogOf(present, planned)}
 	hasShards := old.Sharded || planned.Spec().Sharded
 	next.OtherShards = present.Name != "" && hasShards && !sameTables(old, planned.Spec())
+	if present.Name != "" && old.Mode != mapping.Invalidate && sameTables(old, planned.Spec()) {
+		next.Gained = planned.Spec().Gained(present.Gained, present.Columns, columns)
+	}
 
 	var residue mapping.Residue
 	for _, p := range m.predecessorsOf(name, planned) {

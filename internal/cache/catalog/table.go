@@ -144,6 +144,12 @@ func spelling(tables []string, name string) (table string, found bool) {
 	return alike[0], true
 }
 
+// ServerZone returns the time zone of a source's server, or "" for UTC.
+func (m Mappings) ServerZone(ctx context.Context, source string) (string, error) {
+	name, err := m.servers.Sources[source].ForRequest().LocalZone(ctx)
+	return name, edgeError(err)
+}
+
 // Tables returns the names of the application's tables that the node's account may see, in order.
 func (m Mappings) Tables(ctx context.Context, source string) ([]string, error) {
 	s := m.servers.Sources[source]

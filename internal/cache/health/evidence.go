@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
 	"github.com/quiescehq/quiesce/internal/util/secret"
 	"github.com/quiescehq/quiesce/internal/util/text"
@@ -134,7 +135,7 @@ func (f *Facts) unseen() string {
 	return strings.Join(notes, "; ")
 }
 
-// notes returns what a person should know about the cache's target, although it does not speak against the cache.
+// notes returns what a person should know about the cache, although it does not speak against the cache.
 func (f *Facts) notes() (notes []string) {
 	if note := f.memoryNote(); note != "" {
 		notes = append(notes, note)
@@ -143,6 +144,9 @@ func (f *Facts) notes() (notes []string) {
 		notes = append(notes, f.Claim.Rival+" wants the same keys, and has stopped writing them")
 	}
 
+	if note := explain.MissingColumns(f.Mapping); note != "" {
+		notes = append(notes, note)
+	}
 	for _, former := range FormerKeys(f.State, f.Mapping.Name) {
 		notes = append(notes, former.Note)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // pendingExaminedMax is the longest queue of events in which a repair's own are looked for.
@@ -46,15 +47,28 @@ func FormerKeys(s *fsm.State, cache string) (all []api.FormerKeys) {
 		}
 
 		spec := mapping.SpecOf(f.Spec)
-		condition := ""
-		if !spec.OwnsPrefix {
-			condition = "if no other program has such keys, "
-		}
 		all = append(all, api.FormerKeys{Cache: f.Mapping, Target: f.Target, Templates: spec.Templates(), Patterns: spec.KeyPatterns(),
-			Owned: spec.OwnsPrefix, Note: fmt.Sprintf("its former keys %s are no longer updated; %s`%s --yes` removes them",
-				strings.Join(spec.Templates(), ", "), condition, explain.CleanupCommand(f.Mapping, spec))})
+			Owned: spec.OwnsPrefix, Note: formerKeysNote(s, f, spec)})
 	}
 	return all
+}
+
+func formerKeysNote(s *fsm.State, f fsm.FormerKeys, spec mapping.Spec) string {
+	fact := "its former keys " + strings.Join(spec.Templates(), ", ") + " are no longer updated"
+	remove := text.Command(explain.CleanupCommand(f.Mapping, spec) + " --yes")
+
+	switch planned, _ := s.Cleanup(f.Cleanup); {
+	case planned.State == fsm.CleanupRunning:
+		return fmt.Sprintf("%s, and cleanup %d is removing them", fact, planned.ID)
+	case planned.State == fsm.CleanupWaiting:
+		return fmt.Sprintf("%s, and cleanup %d removes them an hour after the change; `quiesce cleanup cancel %[2]d` keeps them, and %s removes them now",
+			fact, planned.ID, remove)
+	case f.Planned != nil:
+		return fact + ", and their cleanup waits for others to end; " + remove + " removes them now"
+	case !spec.OwnsPrefix:
+		return fact + "; if no other program has such keys, " + remove + " removes them"
+	}
+	return fact + "; " + remove + " removes them"
 }
 
 func hasTarget(s *fsm.State, name string) (found bool) {

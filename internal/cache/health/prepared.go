@@ -16,7 +16,7 @@ func (f *Facts) unended(p fsm.Prepared) *finding {
 		return found
 	}
 
-	why += ". If it hangs, `quiesce transaction ls` lists it once it is long, and `quiesce transaction kill ID --reason TEXT` ends it"
+	why += ". If it hangs, `quiesce transaction ls` lists it once it is long, and `quiesce transaction kill ID --reason TEXT` ends it if the account has CONNECTION_ADMIN"
 	if p.Probes == 0 {
 		why += ". The leader checks its fence when its TTL has passed, which `quiesce outbox prepared` shows"
 	}

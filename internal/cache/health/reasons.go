@@ -214,6 +214,9 @@ func (f *Facts) pausedBy(p fsm.Pause, scope api.OutboxScope) *finding {
 	found := behind(api.CachePaused, "the outbox is paused", "quiesce outbox resume --all")
 	if !scope.All {
 		found.why = fmt.Sprintf("%s %s is paused", p.Scope, p.Name)
+		if scope.Mapping != "" {
+			found.why = "its deliveries are paused"
+		}
 		found.next = fmt.Sprintf("quiesce outbox resume --%s %s", p.Scope, text.Shell(p.Name))
 	}
 	found.pause = &api.OutboxPause{OutboxScope: scope, Reason: p.Reason, SinceMs: f.NowMs - p.At, Index: p.Index}

@@ -8,9 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
-	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Changes describes each setting in which a specification differs from the former one.
@@ -60,28 +58,4 @@ func settingsOf(spec mapping.Spec) map[string]string {
 	out["parents"] = strings.Join(parents, " ")
 	out["columns"] = strings.Join(columns, ", ")
 	return out
-}
-
-// FormerKeys returns what to do about the keys that a changed cache no longer updates, or "" if there are none.
-func FormerKeys(name string, old, now mapping.Spec) string {
-	dropped := slices.ContainsFunc(old.KeyPatterns(), func(pattern string) bool { return !slices.Contains(now.KeyPatterns(), pattern) })
-	if old.Target == now.Target && !dropped {
-		return ""
-	}
-	if old.Target == now.Target {
-		old = withoutKeysOf(old, now)
-	}
-	// Without owns_prefix, other programs may have such keys. With another table, the types of their columns are unknown.
-	if !old.OwnsPrefix || old.TableName() != now.TableName() || old.Source != now.Source {
-		return "the former keys " + strings.Join(slices.Concat(old.Templates(), old.Prefixes), ", ") + " stay in " + old.Target + ", and are no longer updated"
-	}
-	return "the former keys are no longer updated; " + text.Command(explain.CleanupCommand(name, old)) + " counts them, and removes them with --yes"
-}
-
-// withoutKeysOf returns a specification without the templates and prefixes that another specification has too.
-func withoutKeysOf(spec, other mapping.Spec) mapping.Spec {
-	spec.Keys = slices.DeleteFunc(slices.Clone(spec.Templates()), func(t string) bool { return slices.Contains(other.Templates(), t) })
-	spec.Key = ""
-	spec.Prefixes = slices.DeleteFunc(slices.Clone(spec.Prefixes), func(p string) bool { return slices.Contains(other.Prefixes, p) })
-	return spec
 }

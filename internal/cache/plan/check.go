@@ -47,9 +47,9 @@ func (d *checking) check(ctx context.Context) (err error) {
 	}
 
 	d.plan.InvalidatesExisting = d.invalidateExisting && d.addsTemplate()
-	steps := []func(context.Context) error{d.inspect, d.checkMemory, d.examinePrefixes, d.examineTemplates, d.spareExisting}
+	steps := []func(context.Context) error{d.refuseSourceCode, d.inspect, d.checkMemory, d.examinePrefixes, d.examineTemplates, d.spareExisting}
 	if d.schemaOnly {
-		steps = steps[:1]
+		steps = []func(context.Context) error{d.inspect}
 		d.note("existing", "rows and keys were not examined, so apply may find more")
 	}
 	for _, step := range steps {
@@ -205,9 +205,7 @@ func (d *checking) noteChanges() {
 		d.note("warning", "%s; its barriers stay false until a person confirms that the application uses the new form: "+
 			"`quiesce cache add %s --confirm-key-form`", explain.Inactive(d.record), d.name)
 	}
-	if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
-		d.note("changes", "%s", former)
-	}
+	d.noteFormerKeys()
 	d.plan.Notes = append(d.plan.Notes, others...)
 }
 

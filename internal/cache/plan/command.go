@@ -62,6 +62,9 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	}
 
 	spec := mapping.SpecOf(checked.Spec)
+	if next := checked.Succession; next != nil && next.Leaves {
+		next.Cleanup = p.plannedCleanup(plan.Name, mapping.SpecOf(p.stored(plan.Name).Spec), spec)
+	}
 	p.Log.View(func(s *fsm.State) {
 		c.Schedule = schedule(s, plan, spec.OwnsPrefix)
 		old, exists := s.Mapping(plan.Name)

@@ -181,6 +181,9 @@ func (d *draft) addColumns(t valueTable) {
 		case slices.Contains(d.exclude, name):
 			if d.keepsColumns && slices.Contains(d.remembered().Columns, name) {
 				d.advise("left out", "columns", name+", which was excluded earlier", "naming it in --columns caches it again")
+			} else if d.isEntry && all && !slices.Contains(d.spellOut(d.askedToExclude), name) {
+				d.advise("left out", "columns", name+", which was excluded earlier", "to cache it again, "+d.howToList(t, c.Name))
+				d.cautions = append(d.cautions, d.plan.Notes[len(d.plan.Notes)-1])
 			}
 		case all && !slices.Contains(d.added, name) && d.whyWithheld(t, c) != "":
 			d.noteWithheld(t, c)

@@ -7,7 +7,9 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-func isLocalTime(c mapping.Column) bool { return c.Base() == "datetime" || c.Base() == "date" }
+func isLocalTime(c mapping.Column) bool { return c.Base() == "datetime" || isDate(c) }
+
+func isDate(c mapping.Column) bool { return c.Base() == "date" }
 
 // chooseTypedFormat leaves a column alone whose form somebody has chosen.
 func (t valueTable) chooseTypedFormat(c mapping.Column, spec *mapping.ColumnSpec) {
@@ -51,6 +53,10 @@ func (d *draft) completeZone() error {
 		s.Zone = mapping.ReadersZone(d.sourceZone)
 	case repeatsUTC, mapping.WritesUTC(d.record.Spec, d.record.Columns):
 		s.Zone = d.old.Zone
+	case d.serverZone != "" && s.UsesZone(slices.DeleteFunc(slices.Clone(columns), isDate)):
+		// MySQL fills a DATETIME in its own zone, whereas an application may write UTC. Only the user knows which of them does.
+		return invalid("MySQL runs in the time zone %s, so the DATETIME columns may hold local times or UTC; "+
+			"name their zone with --zone, or with zone in a file, such as Asia/Shanghai, +08:00 or UTC", d.serverZone)
 	case mapping.IsUTC(d.sourceZone), s.Mode == mapping.Invalidate && !d.adopt:
 		s.Zone = ""
 	default:

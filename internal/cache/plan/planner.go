@@ -3,6 +3,7 @@ package plan
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -15,7 +16,10 @@ import (
 
 // Planner plans caches on the servers of one node. Its methods may be called from any goroutine.
 type Planner struct {
-	Log     interface{ View(func(*fsm.State)) }
+	Log interface {
+		View(func(*fsm.State))
+		Level() int
+	}
 	Catalog interface {
 		Schema
 		Checker
@@ -36,6 +40,7 @@ type Planner struct {
 // Schema describes tables. Like the next two interfaces, it is a part of [catalog.Mappings].
 type Schema interface {
 	TableFor(ctx context.Context, spec mapping.Spec, name mapping.TableName) (api.Table, error)
+	ServerZone(ctx context.Context, source string) (string, error)
 	Triggers(ctx context.Context, name string, spec mapping.Spec) ([]string, error)
 }
 
@@ -80,7 +85,7 @@ func (p *Planner) Plan(ctx context.Context, name string, asked api.CacheRequest,
 // declare takes the first two steps, after which the specification is complete. The draft is never nil.
 func (p *Planner) declare(ctx context.Context, name string, record fsm.Mapping, asked api.CacheRequest,
 	permit func(server string) error) (*draft, error) {
-	d := &draft{name: name, record: record, exclude: asked.Exclude, ownsPrefix: asked.OwnsPrefix, typed: asked.Typed, adopt: asked.Adopt,
+	d := &draft{name: name, record: record, exclude: asked.Exclude, askedToExclude: slices.Clone(asked.Exclude), ownsPrefix: asked.OwnsPrefix, typed: asked.Typed, adopt: asked.Adopt,
 		overwrite: asked.Overwrite, force: asked.Force, takeOver: asked.TakeOver, refill: asked.Refill, noSchedule: asked.NoSchedule,
 		noRows: asked.NoRows, schemaOnly: asked.SchemaOnly, literalPrefixes: asked.LiteralPrefixes, invalidateExisting: asked.InvalidateExisting}
 	if d.record.Name != "" {

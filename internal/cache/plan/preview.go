@@ -24,7 +24,7 @@ func (p *Planner) PreviewAdoption(ctx context.Context, name string, asked api.Ca
 	}
 
 	c := &checking{Planner: p, draft: d}
-	for _, step := range []func(context.Context) error{c.examinePrefixes, c.examineTemplates} {
+	for _, step := range []func(context.Context) error{c.refuseSourceCode, c.examinePrefixes, c.examineTemplates} {
 		if err := step(ctx); err != nil {
 			return nil, d.plan, err
 		}

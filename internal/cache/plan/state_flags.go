@@ -45,6 +45,7 @@ func (d *stating) stateFlags(ctx context.Context) error {
 	}
 
 	d.keepParents(present.Parents)
+	d.asked.Columns = d.spellOut(d.asked.Columns)
 	if d.added, err = d.takeParentColumns(); err != nil {
 		return err
 	}

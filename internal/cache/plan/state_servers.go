@@ -62,7 +62,10 @@ func (d *stating) locate(ctx context.Context) (err error) {
 	}
 	d.exclude = d.spellOut(d.exclude)
 	d.sourceZone = d.Zones[s.Source]
-	return nil
+	if d.typed && s.Zone == "" && d.sourceZone == "" && !d.isConfirmed {
+		d.serverZone, err = d.Catalog.ServerZone(ctx, s.Source)
+	}
+	return err
 }
 
 // takeKeep adds the patterns of the request. A file that does not mention them leaves them as they are, because they protect data.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -26,6 +27,8 @@ type world struct {
 	users, posts api.Table
 	rewrites     []catalog.Rewrite
 	zone         string // in the address of the source
+	serverZone   string
+	level        int
 }
 
 func column(name, kind string) api.TableColumn {
@@ -60,6 +63,10 @@ func (w *world) TableFor(_ context.Context, _ mapping.Spec, name mapping.TableNa
 	table.ForeignKeys = slices.Clone(table.ForeignKeys)
 	return table, nil
 }
+
+func (w *world) Level() int { return cmp.Or(w.level, fsm.Level) }
+
+func (w *world) ServerZone(context.Context, string) (string, error) { return w.serverZone, nil }
 
 func (w *world) Triggers(context.Context, string, mapping.Spec) ([]string, error) { return nil, nil }
 
@@ -206,7 +213,7 @@ func (w *world) request(line string) api.CacheRequest {
 			flags[name] = strings.Split(strings.Trim(pair[1], "'"), ",")
 		case "keep":
 			flags[name] = []string{pair[1]}
-		case "ttl_ms", "typed":
+		case "ttl_ms", "typed", "owns_prefix":
 			flags[name] = json.RawMessage(pair[1])
 		default:
 			flags[name] = pair[1]

@@ -1,6 +1,7 @@
 package repeat
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -188,6 +189,8 @@ func reason(err error) string {
 		return mysql.ErrNoReplica.Error()
 	case errors.Is(err, mysql.ErrUnreachable):
 		return "it does not answer"
+	case errors.Is(err, mysql.ErrDenied):
+		return "the account may lack the privilege REPLICATION CLIENT"
 	}
-	return "the account may lack the privilege REPLICATION CLIENT"
+	return cmp.Or(mysql.QuoteError(err), "failed")
 }

@@ -15,6 +15,8 @@ func TestLoad_RefusesABlockThatTurnsNothingOn(t *testing.T) {
 		{configtest.Good + "backup: {every: 1h, keep: 7}\n", "", "node.yaml: line 12: backup: has no dir"},
 		{configtest.Good + "backup: {}\n", "", "backup: has no dir"},
 		{configtest.Good + "backup:\n", "", "backup: has no dir"},
+		{configtest.Good + "backup: null\n", "", ""},
+		{source("outbox: null, binlog: ~"), "", ""},
 		{configtest.Good + "backup: {dir: ''}\n", "", "backup: has no dir"},
 		{configtest.Good, "--backup-every 1h", "backup: has no dir"},
 		{configtest.Good + "backup: {keep: 7}\n", "--backup-dir /backups", ""},

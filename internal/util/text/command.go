@@ -1,6 +1,9 @@
 package text
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+)
 
 // Advice marks its commands, so that no reader has to guess where one ends. Within a sentence, a command of Quiesce stands between
 // backticks. A text that only names the next step may instead end with its command, as in "To end it now: quiesce rollout cancel 7".
@@ -8,10 +11,13 @@ import "regexp"
 // Command returns a command as it stands within a sentence.
 func Command(line string) string { return "`" + line + "`" }
 
+// Inert returns the text of a user for a sentence with commands. It escapes backticks too, so that no part passes for a command.
+func Inert(s string) string { return strings.ReplaceAll(Escape(s), "`", `\x60`) }
+
 var (
 	// An argument may have a backtick between single quotes.
 	markedCommand = regexp.MustCompile("`(quiesce(?:-node)? (?:'[^']*'|\\\\'|[^`'])+)`")
-	finalCommand  = regexp.MustCompile(`(?s)(?:^|: )((?:quiesce(?:-node)?|mysql|ACL|GRANT|SHOW) .+)$`)
+	finalCommand  = regexp.MustCompile(`(?s)(?:^|: )((?:quiesce(?:-node)?|mysql|ACL|GRANT|KILL|SELECT|SHOW) .+)$`)
 )
 
 // Phrase is a part of a sentence.

@@ -112,7 +112,7 @@ func (d *decoding) value(n *yaml.Node, at Place, out reflect.Value, isSwitch boo
 	if n = resolved(n); !d.visit(n, at) {
 		return
 	}
-	if at.Setting != "" {
+	if isNotGiven := isNull(n) && n.Value != ""; at.Setting != "" && !isNotGiven {
 		d.lines[at.Setting] = at.Line
 	}
 

@@ -76,6 +76,7 @@ func TestDecode_NamesLineSettingAndFormButNoValue(t *testing.T) {
 		"list: [s3cret]":                                   "line 1: list[0]: must have settings",
 		"servers:\n  a:\n    addr: x\n\tpassword: s3cret":  "line 4: found a tab character that violates indentation: indent with plain spaces",
 		"servers:\n  a:\n    addr: x\n   password: s3cret": "line 4: did not find expected key: check the indentation",
+		"on: y\ntext: \"C:\\Users\\x\"":                    "put a text with a backslash in single quotes",
 		"on: y\ntext: \"C:\\s3cret\"":                      "line 2: found unknown escape character: put a text with a backslash in single quotes",
 		"on: y\ntext: s3cret\xe9":                          "line 2: is not UTF-8",
 		"text:\u00a0a\non: y":                              "line 1: mapping values are not allowed in this context: write a plain space",

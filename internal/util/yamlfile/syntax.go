@@ -108,7 +108,7 @@ func (d *decoding) explain(lines []string) {
 		at, advice = pasted, "remove this line: a comment begins with #, not with // or ```"
 	case strings.ContainsAny(indentation, "\t\u00a0"):
 		advice = "indent with plain spaces, not with tabs or no-break spaces"
-	case strings.Contains(cause, "escape") || strings.Contains(cause, "hexdecimal"):
+	case strings.Contains(cause, "escape") || strings.Contains(cause, "hexadecimal"):
 		advice = "put a text with a backslash in single quotes"
 	case strings.Contains(cause, "mapping values"):
 		advice = "check the indentation, and put a text with a colon in quotes"

@@ -1,0 +1,147 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quiescehq/quiesce/client/api"
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/mapping"
+)
+
+// said returns the obstacles and the notes of a plan.
+func said(plan api.CachePlan) (all string) {
+	for _, o := range plan.Obstacles {
+		all += "REFUSED " + o.Text + "\n"
+	}
+	for _, note := range plan.Notes {
+		all += note.Text + "\n"
+	}
+	return all
+}
+
+func TestEntry_OfARollbackPublishesNoExcludedColumn(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.carryOut(w.plan(w.request("apply {}")))
+	w.migrate("add bonus")
+	w.carryOut(w.plan(w.request("apply {exclude: [bonus]}")))
+
+	rollback := w.plan(w.request("apply {}"))
+	if lists(mapping.SpecOf(rollback.Spec).Columns, "bonus") || !strings.Contains(said(rollback), "bonus, which was excluded earlier; to cache it again, list it") {
+		t.Errorf("the rollback has the specification %s, and says %q; want no bonus, and how to get it", rollback.Spec, said(rollback))
+	}
+	if named := w.plan(w.request("apply {columns: [id, bonus]}")); !lists(mapping.SpecOf(named.Spec).Columns, "bonus") {
+		t.Errorf("a file that names bonus has the specification %s", named.Spec)
+	}
+}
+
+func TestMappingFile_DropsOnlyAFilterThatItNames(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	const filter = "where: [{column: id, op: '>', value: 1}]"
+	w.carryOut(w.plan(w.request("-f {" + filter + ", embed: [{table: posts, " + filter + "}]}")))
+
+	for spec, want := range map[string]int{
+		`{"ttl_ms":60000}`:                 1,
+		`{"embed":[{"table":"posts"}]}`:    2,
+		`{"where":[]}`:                     0,
+		`{"primary_key":["id"]}`:           0,
+		`{"table":"members","ttl_ms":900}`: 0,
+	} {
+		plan := w.plan(api.CacheRequest{Spec: []byte(spec)})
+		if got := strings.Count(string(plan.Spec), `"where"`); got != want || plan.Spec == nil {
+			t.Errorf("%s leaves %d filters, want %d: %s %s", spec, got, want, plan.Spec, said(plan))
+		}
+	}
+}
+
+func TestColumns_AreReadAsExclusionsAre(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	want := string(w.plan(w.request("add --columns id,email")).Spec)
+	for _, columns := range [][]string{{"id", " email"}, {"id, email"}, {"users.id", "users.email"}} {
+		if plan := w.plan(api.CacheRequest{Columns: columns}); string(plan.Spec) != want {
+			t.Errorf("%q gives %s %s, want %s", columns, plan.Spec, said(plan), want)
+		}
+	}
+}
+
+func TestTemplate_FromSourceCodeIsRefusedWithItsCorrection(t *testing.T) {
+	t.Parallel()
+	for template, want := range map[string]string{
+		"user:${id}": "user:{id}", "user:#{id}": "user:{id}", "user:$id": "user:{id}", "user:%d": "user:{id}", "user:%s:card": "user:{id}:card",
+		"user:$userId": "user:{id}", "user:%(email)s": "user:{email}", "user:{{.ID}}": "user:{id}", "user:{id}:%s": "user:{id}:{COLUMN}",
+
+		"user:{id}": "", "users:all": "", "{{users}}:all": "", "{{email}}:{id}": "", "Shop$Users::{id}": "", "q%3d{id}": "", "%d0%bf:{id}": "",
+	} {
+		w := newWorld(t)
+		got := said(w.plan(w.request("adopt --keys " + template)))
+		if isRefused := strings.Contains(got, "REFUSED"); isRefused != (want != "") || (isRefused && !strings.HasSuffix(got, "write "+want+"\n")) {
+			t.Errorf("%s: got %q, want the correction %q", template, got, want)
+		}
+	}
+}
+
+func TestTypedCache_NeedsAZoneOnAServerWithLocalTime(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		request, kind, server, address string
+		isRefused                      bool
+	}{
+		{"add --typed true", "datetime", "+08:00", "", true},
+		{"apply {typed: true}", "datetime", "CST", "", true},
+		{"add --typed true", "datetime", "", "", false},
+		{"add --typed true --zone UTC", "datetime", "+08:00", "", false},
+		{"add --typed true", "datetime", "+08:00", "UTC", false},
+		{"add --typed true", "datetime", "+08:00", "Asia/Shanghai", false},
+		{"add --typed true --exclude seen", "datetime", "+08:00", "", false},
+		{"add --typed true", "timestamp", "+08:00", "", false},
+		{"add --typed true", "date", "+08:00", "", false},
+		{"add", "datetime", "+08:00", "", false},
+	} {
+		w := newWorld(t)
+		w.users.Columns = append(w.users.Columns, column("seen", c.kind))
+		w.serverZone, w.zone = c.server, c.address
+
+		plan := w.plan(w.request(c.request))
+		if isRefused := len(plan.Obstacles) > 0; isRefused != c.isRefused {
+			t.Errorf("%+v: the plan says %q", c, said(plan))
+		}
+	}
+}
+
+func TestTypedCache_ThatWritesUTCAlreadyNeedsNoZone(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.users.Columns = append(w.users.Columns, column("seen", "datetime"))
+	w.carryOut(w.plan(w.request("apply {typed: true}")))
+
+	w.serverZone = "+08:00"
+	if plan := w.plan(w.request("apply {typed: true}")); len(plan.Obstacles) > 0 {
+		t.Errorf("the same file is refused: %s", said(plan))
+	}
+}
+
+func TestFormerKeys_GoByThemselvesOnlyIfTheCacheOwnsThem(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		first, want string
+		level       int
+	}{
+		{"add", "a cleanup removes them in an hour", fsm.Level},
+		{"add", "removes them with --yes", fsm.LevelMin},
+		{"add --owns_prefix false", "stay in cache", fsm.Level},
+		{"add --mode invalidate --owns_prefix true", "removes them with --yes", fsm.Level},
+	} {
+		w := newWorld(t)
+		w.level = c.level
+		w.carryOut(w.plan(w.request(c.first)))
+
+		plan := w.plan(w.request("add --key member:{id}"))
+		if !slices.ContainsFunc(plan.Notes, func(note api.CacheNote) bool { return strings.Contains(note.Text, c.want) }) {
+			t.Errorf("%+v: the plan says %q", c, said(plan))
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/util/text"
+)
+
+// formerKeysStayFor gives readers the time to move to the new keys of a cache.
+const formerKeysStayFor = time.Hour
+
+// plannedCleanup returns the cleanup that follows a change of a cache's keys, or nil. There is one only for keys that Quiesce has
+// written and owns, and only within one Redis, because the former one may be meant as a fallback.
+func (p *Planner) plannedCleanup(name string, old, now mapping.Spec) *fsm.NewCleanup {
+	isOwn := old.Mode == mapping.WriteThrough && old.OwnsPrefix
+	isUpgraded := p.Log.Level() >= fsm.Level
+	if !isOwn || !isUpgraded || old.Target != now.Target || !dropsKeys(old, now) {
+		return nil
+	}
+
+	cleanup := &fsm.NewCleanup{Target: old.Target, Patterns: old.KeyPatterns(), Mapping: name, Templates: old.Templates(),
+		DelayMs: uint64(formerKeysStayFor.Milliseconds()), Reason: "former keys of " + name, WallMs: uint64(time.Now().UnixMilli())}
+	p.Log.View(func(s *fsm.State) {
+		if s.CheckCleanup(*cleanup).Refused() {
+			cleanup = nil
+		}
+	})
+	return cleanup
+}
+
+// noteFormerKeys says what becomes of the keys that a changed cache no longer updates.
+func (d *checking) noteFormerKeys() {
+	if d.plannedCleanup(d.name, *d.old, d.spec) != nil {
+		d.note("changes", "the former keys are no longer updated, and a cleanup removes them in an hour; %s removes them sooner. "+
+			"To keep them, cancel that cleanup with the command that %s prints; a change back cancels it too",
+			text.Command(explain.CleanupCommand(d.name, *d.old)+" --yes"), text.Command("quiesce cache status "+text.Shell(d.name)))
+	} else if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
+		d.note("changes", "%s", former)
+	}
+}
+
+func dropsKeys(old, now mapping.Spec) bool {
+	return slices.ContainsFunc(old.KeyPatterns(), func(pattern string) bool { return !slices.Contains(now.KeyPatterns(), pattern) })
+}
+
+// FormerKeys returns what to do about the keys that a changed cache no longer updates, or "" if there are none.
+func FormerKeys(name string, old, now mapping.Spec) string {
+	if old.Target == now.Target && !dropsKeys(old, now) {
+		return ""
+	}
+	if old.Target == now.Target {
+		old = withoutKeysOf(old, now)
+	}
+	// Without owns_prefix, other programs may have such keys. With another table, the types of their columns are unknown.
+	if !old.OwnsPrefix || old.TableName() != now.TableName() || old.Source != now.Source {
+		return "the former keys " + strings.Join(slices.Concat(old.Templates(), old.Prefixes), ", ") + " stay in " + old.Target + ", and are no longer updated"
+	}
+	return "the former keys are no longer updated; " + text.Command(explain.CleanupCommand(name, old)) + " counts them, and removes them with --yes"
+}
+
+// withoutKeysOf returns a specification without the templates and prefixes that another specification has too.
+func withoutKeysOf(spec, other mapping.Spec) mapping.Spec {
+	spec.Keys = slices.DeleteFunc(slices.Clone(spec.Templates()), func(t string) bool { return slices.Contains(other.Templates(), t) })
+	spec.Key = ""
+	spec.Prefixes = slices.DeleteFunc(slices.Clone(spec.Prefixes), func(p string) bool { return slices.Contains(other.Prefixes, p) })
+	return spec
+}

@@ -1,0 +1,39 @@
+package mapping
+
+import (
+	"encoding/json"
+	"slices"
+)
+
+// A column that a migration adds stays out of the values until somebody asks for it. A reader then decodes a zero for its field, so the
+// cluster remembers such columns, and names them.
+
+// Uncached returns the columns of the mapping's own table that its values could have, and lack. It returns none unless Quiesce writes
+// values with a field for each column.
+func (s Spec) Uncached(storedColumns []byte) (names []string) {
+	if s.Mode == Invalidate || (s.Encoding != JSON && s.Encoding != Hash) {
+		return nil
+	}
+	for _, c := range ownColumns(storedColumns) {
+		isCached := slices.ContainsFunc(s.Columns, func(cached ColumnSpec) bool { return cached.Name == c.Name })
+		if !isCached && c.Kind != KindUnsupported {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+// Gained returns the uncached columns that the table has got between two descriptions, or that are known to have come earlier.
+func (s Spec) Gained(known []string, storedBefore, storedNow []byte) []string {
+	before := ownColumns(storedBefore)
+	return slices.DeleteFunc(s.Uncached(storedNow), func(name string) bool {
+		_, existed := sameColumn(before, Column{Name: name})
+		return existed && !slices.Contains(known, name)
+	})
+}
+
+func ownColumns(stored []byte) []Column {
+	var all []Column
+	_ = json.Unmarshal(stored, &all) // a mapping that does not exist has none
+	return columnsOf(all, "")
+}
