@@ -14,6 +14,8 @@
 //   - No request raises the term by more than termStepMax at a time.
 //   - A heartbeat that changes raft's term or role goes through raft's main loop.
 //     (TestPropose_FormerLeaderAddsNothingToALaterTerm in replica)
+//   - Raft sees a follower's acknowledgement of an entry only after Member.AwaitDurable has returned nil for it.
+//     (TestPower_ in replica)
 //   - No raft byte is read from, or written to, a connection whose handshake was not accepted.
 //   - A call is written at most once. ErrNotSent means that no handler ran.
 //   - Before the handshake ends, no length that a peer announces makes a node allocate more than handshakeBytesMax and

@@ -1,6 +1,6 @@
 package transport
 
-// Member provides information about the transport's node. Its methods are called concurrently and must not block.
+// Member provides information about the transport's node. Its methods are called concurrently, and only AwaitDurable may block.
 type Member interface {
 	// Term returns raft's present term.
 	Term() uint64
@@ -12,6 +12,8 @@ type Member interface {
 	Follows(term uint64) bool
 	// Leads reports whether the node is the leader of the term, and the follower is a member.
 	Leads(term uint64, follower string) bool
+	// AwaitDurable returns nil when the node's own log is on disk up to an index.
+	AwaitDurable(index uint64) error
 	// Acknowledged is called when a follower has acknowledged its log up to the entry.
 	Acknowledged(follower string, last Entry)
 	// Locate returns the present address of a node. addr is the one in the cluster's configuration.
@@ -50,6 +52,9 @@ func (Stationary) Follows(uint64) bool { return false }
 
 // Leads returns false.
 func (Stationary) Leads(uint64, string) bool { return false }
+
+// AwaitDurable returns nil.
+func (Stationary) AwaitDurable(uint64) error { return nil }
 
 // Acknowledged does nothing.
 func (Stationary) Acknowledged(string, Entry) {}

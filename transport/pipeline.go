@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipeline is raft's own pipeline. It reports a follower's acknowledgements before raft receives them.
+// pipeline is raft's own pipeline. It holds back and reports a follower's acknowledgements before raft receives them.
 type pipeline struct {
 	raft.AppendPipeline
 	follower raft.ServerID
@@ -63,7 +63,10 @@ func (p *pipeline) watch() {
 	for {
 		select {
 		case future := <-p.AppendPipeline.Consumer():
-			noteAppended(p.member, p.follower, future.Request(), future.Response())
+			if admitAnswer(p.member, p.follower, future.Request(), future.Response()) != nil {
+				_ = p.Close() // it cannot fail
+				return
+			}
 			select {
 			case p.done <- future:
 			case <-p.closed:
@@ -86,14 +89,20 @@ func (p *pipeline) Close() error {
 	return p.AppendPipeline.Close()
 }
 
-// noteAppended reports to the member how far a follower's log reaches, according to its answer to an append request.
-func noteAppended(member Member, follower raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+// admitAnswer returns nil when raft may see a follower's answer to an append request. Raft believes that the leader's disk has each
+// entry that it has sent, so an acknowledgement waits until that is true. The member then learns how far the follower's log reaches.
+func admitAnswer(member Member, follower raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if !resp.Success || isHeartbeat(req) {
-		return
+		return nil
 	}
+
 	last := Entry{Term: req.PrevLogTerm, Index: req.PrevLogEntry}
 	if n := len(req.Entries); n > 0 {
 		last = Entry{Term: req.Entries[n-1].Term, Index: req.Entries[n-1].Index}
 	}
+	if err := member.AwaitDurable(last.Index); err != nil {
+		return err
+	}
 	member.Acknowledged(string(follower), last)
+	return nil
 }

@@ -173,11 +173,10 @@ func (r *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	if err := r.awaitReturn(id, req.Term); err != nil {
 		return err
 	}
-	err := r.inner.AppendEntries(id, named(id, target), req, resp)
-	if err == nil {
-		noteAppended(r.member, id, req, resp)
+	if err := r.noted(id, r.inner.AppendEntries(id, named(id, target), req, resp)); err != nil {
+		return err
 	}
-	return r.noted(id, err)
+	return admitAnswer(r.member, id, req, resp)
 }
 
 // noted logs nodes that do not answer. It ignores errors that come from this node's own shutdown.

@@ -113,6 +113,8 @@ func (m raftMember) Leads(term uint64, follower string) bool {
 	return in
 }
 
+func (m raftMember) AwaitDurable(index uint64) error { return m.r.stores.AwaitDurable(index) }
+
 func (m raftMember) Acknowledged(follower string, last transport.Entry) {
 	m.r.memory.acknowledged(follower, last, m.r.incarnationOf)
 }

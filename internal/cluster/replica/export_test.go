@@ -34,6 +34,11 @@ func (r *Replica) Append(data []byte) { r.raft.Apply(data, 0) }
 // Snapshot takes a snapshot now.
 func (r *Replica) Snapshot() error { return r.raft.Snapshot().Error() }
 
+// BeginRemoval asks raft itself to remove a member, even while a command is under way.
+func (r *Replica) BeginRemoval(id string) raft.Future {
+	return r.raft.RemoveServer(raft.ServerID(id), 0, 0)
+}
+
 // HoldChange begins a change of the membership that lasts until the returned function is called.
 func (r *Replica) HoldChange() (end func()) {
 	r.changing <- struct{}{}

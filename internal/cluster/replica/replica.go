@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -118,8 +119,8 @@ func (r *Replica) openStores() (err error) {
 	}
 	r.stores, err = open(store.Config{
 		Dir: r.cfg.DataDir, NodeID: r.cfg.NodeID, LogStore: r.cfg.LogStore, OnFatal: r.fatal, SyncTimeout: r.cfg.StoreLimit,
-		SegmentBytes: r.cfg.SegmentBytes,
-		Logger:       r.log, WrapLogs: r.cfg.WrapLogs, WrapStable: r.cfg.WrapStable,
+		SegmentBytes: r.cfg.SegmentBytes, LeadsOthers: r.leadsOthers,
+		Logger: r.log, WrapLogs: r.cfg.WrapLogs, WrapStable: r.cfg.WrapStable,
 	})
 	if err != nil {
 		return err
@@ -192,6 +193,17 @@ func (r *Replica) leaderChanged() { r.machine.watches.wake([]fsm.Change{{Table: 
 func (r *Replica) holdsConfiguration() bool {
 	running := r.electing.Load()
 	return running != nil && len(running.GetConfiguration().Configuration().Servers) > 0
+}
+
+// leadsOthers reports whether this node leads, and can commit nothing without another voter.
+func (r *Replica) leadsOthers() bool {
+	running := r.electing.Load()
+	if running == nil || running.State() != raft.Leader {
+		return false
+	}
+
+	isOtherVoter := func(s raft.Server) bool { return s.Suffrage == raft.Voter && string(s.ID) != r.cfg.NodeID }
+	return slices.ContainsFunc(running.GetConfiguration().Configuration().Servers, isOtherVoter)
 }
 
 // Run forms or joins the cluster, and serves until ctx ends. The tasks run while this node leads.

@@ -17,12 +17,14 @@
 //   - One process at a time uses a folder. Its node id and its log store never change.
 //   - A vote's term and candidate are one record, so there is never one without the other.
 //   - After the first failed or hung operation nothing more is written.
+//   - An append returns before it is on disk only on a leader, and then no answer counts for it yet: see overlap.go.
 //   - IsMonotonic passes through every wrapper.
 //   - Nothing that may have been acknowledged is ever dropped: see rejoinIfMarked.
 //
 // # Ownership
 //
-// No goroutine of its own; raft-wal has one, which its Close ends. A call under the guard costs a timer, stopped at its
+// A leader's append has a goroutine, which the next write or Close joins. raft-wal has one, which its Close ends.
+// A call under the guard costs a timer, stopped at its
 // return. Close raft before the stores.
 //
 // # Time

@@ -47,8 +47,9 @@ func (s *Stores) wrap(cfg Config, logs raft.LogStore, stable raft.StableStore) {
 		stable = cfg.WrapStable(stable)
 	}
 	watch := &guard{limit: cfg.SyncTimeout, onFatal: cfg.OnFatal, findFiles: s.findFiles}
-	s.logs = newCache(&guardedLogs{inner: logs, guard: watch, appends: &s.appends, pace: &s.pace}, cfg.CacheBytesMax)
-	s.stable = &guardedStable{inner: &votes{StableStore: stable}, guard: watch}
+	guarded := &guardedLogs{inner: logs, guard: watch, appends: &s.appends, pace: &s.pace}
+	s.logs = &overlappingLogs{cache: newCache(guarded, cfg.CacheBytesMax), leadsOthers: cfg.LeadsOthers}
+	s.stable = orderedStable{&guardedStable{inner: &votes{StableStore: stable}, guard: watch}, s.logs}
 }
 
 func (s *Stores) openLogs(cfg Config) (raft.LogStore, error) {

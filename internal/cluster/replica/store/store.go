@@ -56,6 +56,10 @@ type Config struct {
 	OnFatal     func(error)
 	SyncTimeout time.Duration // a call that takes longer counts as hung; default 5 s
 
+	// LeadsOthers reports whether this node is the leader, and the latest configuration has another voter. Its appends then return before
+	// they are on disk, so the transport must call [Stores.AwaitDurable]: see overlap.go. With nil, each append waits for the disk.
+	LeadsOthers func() bool
+
 	CacheBytesMax int // default 64 MiB
 	SegmentBytes  int // size of raft-wal's preallocated files; default 64 MiB
 	Logger        *slog.Logger
@@ -68,8 +72,8 @@ type Config struct {
 type Stores struct {
 	dir       string
 	log       *slog.Logger
-	logs      *cache
-	stable    *guardedStable
+	logs      *overlappingLogs
+	stable    raft.StableStore
 	snapshots raft.SnapshotStore
 	closers   []func() error // called in reverse order
 	appends   Timings
@@ -331,6 +335,10 @@ func (s *Stores) HasState() (bool, error) {
 
 // Close closes the stores, then unlocks the folder. Raft must have been shut down.
 func (s *Stores) Close() error {
+	if s.logs != nil {
+		_ = s.logs.awaitAll() // OnFatal has reported its error
+	}
+
 	var errs []error
 	for i := len(s.closers) - 1; i >= 0; i-- {
 		errs = append(errs, s.closers[i]())
