@@ -133,7 +133,7 @@ monitoring: ## try deploy/monitoring with Prometheus and Alertmanager, in about 
 
 ##@ Benchmarks
 
-bench-locks: ## compare locks with etcd and Redis, in about five minutes; BENCH='-only sdk -seconds 1' for a part, see bench/README.md
+bench-locks: ## compare locks with etcd and Redis, on this disk and on a slow one, in about eight minutes; needs strace; BENCH='-only sdk -seconds 1' for a part, see bench/README.md
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench . && exec ../bin/bench $(BENCH)
 
 bench-shutdown: ## measure interruptions when a leader stops, grants and bulk removal; BENCH='-only planned -runs 3' for a part

@@ -72,7 +72,7 @@ func TestBench_EveryWorkloadRunsAndIsReported(t *testing.T) {
 func TestOptions_WhatCannotWorkIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, args := range []string{"-only nothing", "-rounds 0", "-workers 0", "-workers x", "-seconds 0", "-seconds 600", "-waiters 0", "-sessions 100001", "more",
-		"-node a -profiles b"} {
+		"-node a -profiles b", "-sync-delay -1ms"} {
 		if _, err := parse(strings.Fields(args), io.Discard); err == nil {
 			t.Errorf("%s was accepted", args)
 		}

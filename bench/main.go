@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
+	"os/exec"
 
 	"github.com/quiescehq/quiesce/bench/command"
 	"github.com/quiescehq/quiesce/bench/figure"
@@ -17,6 +19,11 @@ func main() {
 
 // measure runs all and prints the result: the table for people first, the figures for programs on the last line.
 func measure(ctx context.Context, o options, stdout, stderr io.Writer) error {
+	needsDelay := len(o.slowParts()) > 0
+	if _, err := exec.LookPath("strace"); needsDelay && err != nil {
+		return fmt.Errorf("a slow disk needs strace; install it, or pass -sync-delay 0: %w", err)
+	}
+
 	b := &bench{options: o, progress: stderr, results: newResults()}
 	if o.JSON {
 		b.progress = io.Discard
@@ -31,5 +38,13 @@ func measure(ctx context.Context, o options, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return report{results: b.results, place: place, options: o}.print(stdout)
+
+	r := report{results: b.results, place: place, options: o}
+	if needsDelay {
+		b.say("once more, with %s for each sync", o.syncDelay)
+		if r.slowTables, r.slowFigures, err = measureSlowDisk(ctx, o, stderr); err != nil {
+			return err
+		}
+	}
+	return r.print(stdout)
 }

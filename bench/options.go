@@ -28,6 +28,8 @@ const (
 	roundsMax  = 20
 	workersMax = 1_024
 	caseMax    = time.Minute
+
+	syncDelayMax = 100 * time.Millisecond
 )
 
 type options struct {
@@ -41,6 +43,10 @@ type options struct {
 	live    int // sessions
 	keep    time.Duration
 	plain   bool
+
+	args      []string // as they were given
+	syncDelay time.Duration
+	isDelayed bool // this is the second run
 }
 
 // hasEtcd reports whether anything is compared with etcd.
@@ -52,7 +58,7 @@ func (o options) hasEtcd() bool {
 func (o options) hasCycles() bool { return o.Has(partSDK) || o.Has(partHTTP) || o.Has(partSocket) }
 
 func parse(args []string, out io.Writer) (options, error) {
-	var o options
+	o := options{args: args}
 	flags := o.Flags("bench", parts, "CPU profiles of leader, follower and client, for each Quiesce case of the last round", out)
 	workers := flags.String("workers", "1,16,64,256", "numbers of workers")
 	seconds := flags.Float64("seconds", 2, "length of each case; a quarter of it more to warm up")
@@ -62,6 +68,8 @@ func parse(args []string, out io.Writer) (options, error) {
 	flags.IntVar(&o.waiters, "waiters", 1_000, "waiters on one lock")
 	flags.IntVar(&o.live, "sessions", 100_000, "live sessions")
 	flags.BoolVar(&o.plain, "plain", false, "Quiesce and etcd without TLS, and without a cluster key and an access token")
+	flags.DurationVar(&o.syncDelay, "sync-delay", 2*time.Millisecond, "measure sdk, http and handoff again with this delay for each sync; 0 leaves that out")
+	flags.BoolVar(&o.isDelayed, "delayed", false, "the syncs are delayed already; the benchmark passes this to itself")
 	if err := o.Parse(flags, args); err != nil {
 		return o, err
 	}
@@ -87,6 +95,8 @@ func (o options) validate() error {
 		return fmt.Errorf("-seconds and -keep-seconds: more than 0 and at most %s", caseMax)
 	case slices.Min(o.workers) < 1 || slices.Max(o.workers) > workersMax || o.contend < 1 || o.contend > workersMax:
 		return fmt.Errorf("-workers and -contend: between 1 and %d", workersMax)
+	case o.syncDelay < 0 || o.syncDelay > syncDelayMax:
+		return fmt.Errorf("-sync-delay: between 0 and %s", syncDelayMax)
 	case o.waiters < 1 || o.waiters > 10_000 || o.live < 1 || o.live > 100_000:
 		return fmt.Errorf("-waiters: between 1 and 10000; -sessions: between 1 and 100000")
 	}

@@ -14,6 +14,9 @@ type report struct {
 	results results
 	place   figure.Place
 	options options
+
+	slowTables  []byte
+	slowFigures figure.Figures
 }
 
 func (r report) print(out io.Writer) error {
@@ -23,16 +26,29 @@ func (r report) print(out io.Writer) error {
 			return err
 		}
 	}
+
+	if _, err := out.Write(r.slowTables); err != nil {
+		return err
+	}
+	for name, value := range r.slowFigures {
+		figures[slowPrefix+name] = value
+	}
 	return figures.Print(out)
 }
 
 func (r report) tables(out io.Writer, figures figure.Figures) error {
+	aims := goals
+	if r.options.isDelayed {
+		aims = slowGoals
+		fmt.Fprintf(out, "With %s for each sync:\n", r.options.syncDelay)
+	}
+
 	fmt.Fprintf(out, "%s\n%d rounds of %s a case; medians. Clients, three members of each system and Redis share this machine;\nwhat else ran on it used %.1f cores (median of all cases). CPU is for one acquire and release.\n",
 		r.place, r.options.rounds, r.options.measure, figures["others_cores"])
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	r.cycleTable(w)
 	r.contendedTable(w)
-	figures.Compare(w, goals)
+	figures.Compare(w, aims)
 	fmt.Fprintln(w)
 	return w.Flush()
 }

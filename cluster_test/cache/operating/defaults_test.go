@@ -125,14 +125,14 @@ func TestAdd_AsksForWhatOnlyTheUserKnows(t *testing.T) {
 	w.Exec("INSERT INTO visits VALUES (1, '2030-01-01 08:00:00')")
 
 	w.Exec("SET GLOBAL time_zone = '+08:00'")
-	shell.Run(t, "quiesce cache add visits --typed").Want(t, 1, "time zone +08:00", "--zone")
+	shell.Run(t, "quiesce cache add visits --typed").Want(t, 64, "time zone +08:00", "--zone")
 	shell.Run(t, "quiesce cache add visits --typed --zone UTC").Want(t, 0)
 	w.Exec("SET GLOBAL time_zone = '+00:00'")
 	shell.Run(t, "quiesce cache add seen --table visits --typed").Want(t, 0)
 
 	const adoption = "quiesce cache adopt visits --name priced --yes --key 'price:${id}'"
 	w.Redis.Do("SET", "price:1", "x")
-	shell.Run(t, adoption).Want(t, 1, "write price:{id}")
+	shell.Run(t, adoption).Want(t, 64, "write price:{id}")
 	w.Redis.Do("SET", "price:$1", "x")
 	shell.Run(t, adoption).Want(t, 0)
 }

@@ -109,8 +109,11 @@ func has(n *node, session string) (found bool) {
 }
 
 // note remembers a write that somebody may have relied on.
-func (c *poweredCluster) note(w *write, among []*node) {
-	if w.isAcknowledged.Load() || slices.ContainsFunc(among, func(n *node) bool { return has(n, w.session) }) {
+// A node that has lost its power goes on in memory for a moment, so only the running ones count.
+func (c *poweredCluster) note(w *write) {
+	running := c.running()
+	isAcknowledged := slices.Contains(running, w.nodes[0]) && w.isAcknowledged.Load()
+	if isAcknowledged || slices.ContainsFunc(running, func(n *node) bool { return has(n, w.session) }) {
 		c.certain = append(c.certain, w.session)
 	}
 }
@@ -142,7 +145,7 @@ func (c *poweredCluster) suffer(f failure) (lost []string) {
 			cut = append(cut, n)
 		}
 	}
-	c.note(w, w.nodes)
+	c.note(w)
 	c.goOn()
 	for _, n := range cut {
 		c.stop(n)
@@ -155,10 +158,7 @@ func (c *poweredCluster) suffer(f failure) (lost []string) {
 	}
 
 	c.commit()
-	if !f.isCut[0] { // it may have answered meanwhile
-		c.note(w, nil)
-	}
-	c.note(w, c.running())
+	c.note(w)
 	if absent != nil {
 		c.network.heal(absent.PeerAddr())
 	}

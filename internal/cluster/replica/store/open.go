@@ -46,10 +46,10 @@ func (s *Stores) wrap(cfg Config, logs raft.LogStore, stable raft.StableStore) {
 	if cfg.WrapStable != nil {
 		stable = cfg.WrapStable(stable)
 	}
-	watch := &guard{limit: cfg.SyncTimeout, onFatal: cfg.OnFatal, findFiles: s.findFiles}
-	guarded := &guardedLogs{inner: logs, guard: watch, appends: &s.appends, pace: &s.pace}
+	s.guard = &guard{limit: cfg.SyncTimeout, onFatal: cfg.OnFatal, findFiles: s.findFiles}
+	guarded := &guardedLogs{inner: logs, guard: s.guard, appends: &s.appends, pace: &s.pace}
 	s.logs = &overlappingLogs{cache: newCache(guarded, cfg.CacheBytesMax), leadsOthers: cfg.LeadsOthers}
-	s.stable = orderedStable{&guardedStable{inner: &votes{StableStore: stable}, guard: watch}, s.logs}
+	s.stable = orderedStable{&guardedStable{inner: &votes{StableStore: stable}, guard: s.guard}, s.logs}
 }
 
 func (s *Stores) openLogs(cfg Config) (raft.LogStore, error) {

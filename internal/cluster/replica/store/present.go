@@ -48,7 +48,7 @@ func (s *Stores) CheckPresent() {
 	if s.dir == "" {
 		return
 	}
-	_ = s.stable.guard.write("folder check", func() error { // the guard reports the error
+	_ = s.guard.write("folder check", func() error { // the guard reports the error
 		identity := filepath.Join(s.dir, identityFile)
 		if _, err := os.Stat(identity); isGone(err) {
 			return fmt.Errorf("%w: %s", ErrGone, identity)

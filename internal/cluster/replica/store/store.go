@@ -74,6 +74,7 @@ type Stores struct {
 	log       *slog.Logger
 	logs      *overlappingLogs
 	stable    raft.StableStore
+	guard     *guard
 	snapshots raft.SnapshotStore
 	closers   []func() error // called in reverse order
 	appends   Timings
