@@ -28,6 +28,9 @@ func (r *Replica) BeginVerifyLeader() raft.Future {
 // RaftTerm returns raft's current term.
 func (r *Replica) RaftTerm() uint64 { return r.raft.CurrentTerm() }
 
+// RaftStats returns raft's own description of its state.
+func (r *Replica) RaftStats() map[string]string { return r.raft.Stats() }
+
 // Append adds raw entries to the local log, and does not wait for other nodes.
 func (r *Replica) Append(data []byte) { r.raft.Apply(data, 0) }
 

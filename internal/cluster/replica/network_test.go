@@ -85,8 +85,11 @@ func (n *network) dialer(from string) func(context.Context, string) (net.Conn, e
 		}
 		c := &conn{Conn: raw, net: n, from: from, to: to}
 		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.cut[from] || n.cut[to] { // during the dial
+			return nil, errors.Join(errors.New("cut off"), raw.Close())
+		}
 		n.conns[c] = struct{}{}
-		n.mu.Unlock()
 		return c, nil
 	}
 }

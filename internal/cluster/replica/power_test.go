@@ -171,7 +171,10 @@ func (c *poweredCluster) interfere(w *write, event string) {
 	case "an election":
 		term := lead.RaftTerm()
 		c.network.isolate(lead.PeerAddr())
-		harness.Until(c.t, "a later term", func() bool { return w.nodes[1].RaftTerm() > term && w.nodes[2].RaftTerm() > term })
+		harness.UntilExplained(c.t, "a later term", func() (bool, string) {
+			one, other := w.nodes[1], w.nodes[2]
+			return one.RaftTerm() > term && other.RaftTerm() > term, fmt.Sprint(lead.RaftStats(), one.RaftStats(), other.RaftStats())
+		})
 		c.network.heal(lead.PeerAddr())
 	case "a snapshot":
 		go func() { _ = lead.Snapshot() }() // it may have to wait for the disk, and ends with the node
