@@ -16,6 +16,7 @@
 //     (TestPropose_FormerLeaderAddsNothingToALaterTerm in replica)
 //   - Raft sees a follower's acknowledgement of an entry only after Member.AwaitDurable has returned nil for it.
 //     (TestPower_ in replica)
+//   - No request announces a commit beyond the entries that it verifies.
 //   - No raft byte is read from, or written to, a connection whose handshake was not accepted.
 //   - A call is written at most once. ErrNotSent means that no handler ran.
 //   - Before the handshake ends, no length that a peer announces makes a node allocate more than handshakeBytesMax and

@@ -34,6 +34,7 @@ func newPipeline(inner raft.AppendPipeline, follower raft.ServerID, member Membe
 // commit index every 50 to 100 ms for as long as nothing is written. No answer is made up: raft counts only those that
 // Consumer returns.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	limitCommit(req)
 	if p.repeats(req) {
 		return p.idle, nil
 	}
@@ -87,6 +88,12 @@ func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.done }
 func (p *pipeline) Close() error {
 	p.once.Do(func() { close(p.closed) })
 	return p.AppendPipeline.Close()
+}
+
+// limitCommit keeps a request from announcing a commit beyond the entries that it verifies. Raft reads its commit index later than it
+// chooses the entries, and a follower applies up to that index whatever it has there, even an entry that this leader will replace.
+func limitCommit(req *raft.AppendEntriesRequest) {
+	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 }
 
 // admitAnswer returns nil when raft may see a follower's answer to an append request. Raft believes that the leader's disk has each

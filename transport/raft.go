@@ -173,6 +173,7 @@ func (r *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	if err := r.awaitReturn(id, req.Term); err != nil {
 		return err
 	}
+	limitCommit(req)
 	if err := r.noted(id, r.inner.AppendEntries(id, named(id, target), req, resp)); err != nil {
 		return err
 	}

@@ -137,15 +137,7 @@ func (r *Replica) handOver(ctx context.Context, to string) error {
 	if deadline, limited := ctx.Deadline(); limited {
 		limit = min(limit, time.Until(deadline))
 	}
-	future := r.raft.LeadershipTransferToServer(best.ID, best.Address)
-	done := make(chan error, 1)
-	go func() { done <- future.Error() }() // raft limits it by the election timeout, unless raft itself fails
-	select {
-	case err = <-done:
-	case <-time.After(limit):
-		err = errors.New("no answer")
-	}
-	if err != nil {
+	if err := r.transferWhenSettled(best, limit); err != nil {
 		return r.checkTransfer(ctx, l, best, err)
 	}
 	select {
@@ -155,6 +147,31 @@ func (r *Replica) handOver(ctx context.Context, to string) error {
 		return nil
 	case <-time.After(applyTimeout):
 		return errors.New("still leading after the transfer")
+	}
+}
+
+// transferWhenSettled asks raft for the transfer as soon as no entry is under way. Raft gives a transfer only one election timeout, and
+// counts the successor as behind until this node's own disk has every entry, which can take longer.
+func (r *Replica) transferWhenSettled(to raft.Server, limit time.Duration) error {
+	expired := time.After(limit)
+	r.sending.Lock()
+	defer r.sending.Unlock()
+	if r.lastSent != nil {
+		select {
+		case <-r.lastSent:
+		case <-expired:
+			return errors.New("the last entry is not committed yet")
+		}
+	}
+
+	future := r.raft.LeadershipTransferToServer(to.ID, to.Address)
+	done := make(chan error, 1)
+	go func() { done <- future.Error() }() // raft limits it by the election timeout, unless raft itself fails
+	select {
+	case err := <-done:
+		return err
+	case <-expired:
+		return errors.New("no answer")
 	}
 }
 

@@ -37,6 +37,11 @@ func (r *Replica) Append(data []byte) { r.raft.Apply(data, 0) }
 // Snapshot takes a snapshot now.
 func (r *Replica) Snapshot() error { return r.raft.Snapshot().Error() }
 
+// AddNonvoter asks raft itself to add a member that does not vote.
+func (r *Replica) AddNonvoter(id, addr string) error {
+	return r.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0).Error()
+}
+
 // BeginRemoval asks raft itself to remove a member, even while a command is under way.
 func (r *Replica) BeginRemoval(id string) raft.Future {
 	return r.raft.RemoveServer(raft.ServerID(id), 0, 0)

@@ -77,7 +77,7 @@ func (r *Replica) answerHello(_ context.Context, peer transport.Peer, q helloReq
 	}
 	h := r.hello()
 	h.Run, h.Cluster, h.Last, h.Remembers = r.run, r.cfg.Cluster, r.lastEntry(), r.memory.of(peer.NodeID, peer.Incarnation)
-	_ = r.stores.AwaitDurable(h.Last.Index) // others may vote only for a log with that entry; after an error, this process ends
+	h.Last.Index = r.stores.DurablePart(h.Last.Index) // others may vote only for a log with that entry, so it must outlast a power failure
 	h.Voters = r.voterIDs()
 	for _, s := range r.configuration().Servers {
 		h.Members = append(h.Members, r.locate(s))

@@ -13,12 +13,15 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/replica"
+	"github.com/quiescehq/quiesce/internal/cluster/replica/store"
 )
 
 // These tests cut the power of nodes in the middle of a commit. Each write opens a session, so the state shows which writes it has.
 
 // wrongAnswerWithin is how long a test waits for an answer that must not come. The control shows that it is long enough.
 const wrongAnswerWithin = 150 * time.Millisecond
+
+const poweredElectionTimeout = time.Second
 
 // poweredCluster is a cluster on volatile disks.
 type poweredCluster struct {
@@ -29,17 +32,18 @@ type poweredCluster struct {
 	certain []string // the writes that were acknowledged, or that any node has applied
 }
 
-func newPoweredCluster(t *testing.T, size int) *poweredCluster {
+func newPoweredCluster(t *testing.T, size int, kind store.Kind) *poweredCluster {
 	c := &poweredCluster{network: newNetwork(), disks: map[string]*volatileDisk{}}
 	c.cluster = newCluster(t, size, func(cfg *replica.Config) {
 		disk := &volatileDisk{}
 		c.disks[cfg.NodeID] = disk
 		c.network.tune(cfg)
-		cfg.ElectionTimeout = 400 * time.Millisecond
+		cfg.ElectionTimeout = poweredElectionTimeout
 		cfg.TuneRaft = func(rc *raft.Config) { rc.TrailingLogs = 2 }
 		cfg.WrapLogs = func(logs raft.LogStore) raft.LogStore { return volatileLogs{logs, disk} }
 		cfg.WrapStable = func(stable raft.StableStore) raft.StableStore { return volatileStable{stable, disk} }
 	})
+	c.kind = kind
 	c.startAll()
 	return c
 }
@@ -178,8 +182,6 @@ func (c *poweredCluster) interfere(w *write, event string) {
 		c.network.heal(lead.PeerAddr())
 	case "a snapshot":
 		go func() { _ = lead.Snapshot() }() // it may have to wait for the disk, and ends with the node
-	case "a transfer":
-		go func() { _ = lead.Transfer(c.t.Context()) }() // likewise
 	}
 }
 
@@ -247,8 +249,13 @@ var onlyOneFollowerHasIt = failure{steps: [3]step{unsynced, returned, unsynced},
 
 func TestPower_LeaderAnswersNothingThatItsDiskLacks(t *testing.T) {
 	t.Parallel()
-	if lost := newPoweredCluster(t, 3).suffer(onlyOneFollowerHasIt); len(lost) > 0 {
-		t.Errorf("lost: %v", lost)
+	for _, kind := range []store.Kind{store.WAL, store.BoltDB} {
+		t.Run(string(kind), func(t *testing.T) {
+			t.Parallel()
+			if lost := newPoweredCluster(t, 3, kind).suffer(onlyOneFollowerHasIt); len(lost) > 0 {
+				t.Errorf("lost: %v", lost)
+			}
+		})
 	}
 }
 
@@ -256,7 +263,7 @@ func TestPower_ControlThatMerelyReturnsEarlyLosesAWrite(t *testing.T) {
 	t.Parallel()
 	control := onlyOneFollowerHasIt
 	control.isLying = true
-	if lost := newPoweredCluster(t, 3).suffer(control); len(lost) == 0 {
+	if lost := newPoweredCluster(t, 3, store.WAL).suffer(control); len(lost) == 0 {
 		t.Error("nothing was lost, so these tests cannot tell a safe leader from an unsafe one")
 	}
 }
@@ -283,7 +290,6 @@ func TestPower_FailsBesideAnotherEventWhileTheLeaderSyncs(t *testing.T) {
 	for _, f := range []failure{
 		{steps: [3]step{unsynced, returned, returned}, during: "an election"},
 		{steps: [3]step{unsynced, returned, unsynced}, during: "a snapshot"},
-		{steps: [3]step{unsynced, returned, unsynced}, during: "a transfer"},
 	} {
 		t.Run(f.during, func(t *testing.T) {
 			t.Parallel()
@@ -293,7 +299,7 @@ func TestPower_FailsBesideAnotherEventWhileTheLeaderSyncs(t *testing.T) {
 }
 
 func sufferEachSet(t *testing.T, f failure) {
-	c := newPoweredCluster(t, 3)
+	c := newPoweredCluster(t, 3, store.WAL)
 	for set := 1; set < 8; set++ {
 		f.isCut = [3]bool{set&1 != 0, set&2 != 0, set&4 != 0}
 		if lost := c.suffer(f); len(lost) > 0 {
@@ -306,19 +312,44 @@ func sufferEachSet(t *testing.T, f failure) {
 // No follower's answer could hold back the commit of a leader that is, or is about to become, the only voter.
 func TestPower_OnlyVoterAnswersNothingThatItsDiskLacks(t *testing.T) {
 	t.Parallel()
-	for _, size := range []int{1, 2} {
-		t.Run(fmt.Sprint(size, " voters at first"), func(t *testing.T) {
-			t.Parallel()
-			c := newPoweredCluster(t, size)
-			w := c.begin([]step{unsynced, returned}, false)
-			lead := w.nodes[0]
-			for _, follower := range w.nodes[1:] {
-				go lead.BeginRemoval(follower.id) // it ends with the node
-			}
+	c := newPoweredCluster(t, 2, store.WAL)
+	var lead, follower *node
+	wantNoCommitBeforeTheDisk := func(meanwhile func()) {
+		w := c.begin([]step{unsynced, returned}, false)
+		meanwhile()
+		never(t, wrongAnswerWithin, "the write was committed", func() bool { return w.isAcknowledged.Load() || has(w.nodes[0], w.session) })
+		c.goOn()
+		harness.Until(t, "the commit", w.isAcknowledged.Load)
+	}
 
-			never(t, wrongAnswerWithin, "the write was committed", func() bool { return w.isAcknowledged.Load() || has(lead, w.session) })
-			c.disks[lead.id].goOn()
-			harness.Until(t, "the commit", func() bool { return has(lead, w.session) })
-		})
+	var removal raft.Future
+	wantNoCommitBeforeTheDisk(func() {
+		lead, follower = c.leader(), c.follower()
+		removal = lead.BeginRemoval(follower.id)
+		c.stop(follower) // it would join again
+	})
+	if err := removal.Error(); err != nil {
+		t.Fatal(err)
+	}
+	wantNoCommitBeforeTheDisk(func() {})
+
+	if err := lead.AddNonvoter("n9", harness.FreeAddr(t)); err != nil {
+		t.Fatal(err)
+	}
+	wantNoCommitBeforeTheDisk(func() {})
+}
+
+// Raft allows one election timeout for a transfer, which the leader's own sync must not use up.
+func TestTransfer_OutlastsASlowSyncOfTheLeader(t *testing.T) {
+	t.Parallel()
+	c := newPoweredCluster(t, 3, store.WAL)
+	w := c.begin([]step{unsynced, returned, returned}, false)
+	transferred := make(chan error, 1)
+	go func() { transferred <- w.nodes[0].Transfer(t.Context()) }()
+
+	never(t, 3*poweredElectionTimeout, "the transfer has ended before the sync", func() bool { return len(transferred) > 0 })
+	c.goOn()
+	if err := <-transferred; err != nil {
+		t.Error(err)
 	}
 }

@@ -266,7 +266,10 @@ func (r *Replica) send(batch []*proposal, release func()) {
 	r.machine.decoded.put(data, entry)
 	sent := time.Now()
 	future := r.raft.ApplyLog(raft.Log{Data: data}, enqueueTimeout)
+	answered := make(chan struct{})
+	r.lastSent = answered
 	go func() { // waits for raft, which cannot cancel a future; the slots limit the number of these goroutines
+		defer close(answered)
 		err := future.Error()
 		r.machine.decoded.drop(data)
 		r.noteTransfer(err)

@@ -66,6 +66,7 @@ type Replica struct {
 	restoring chan struct{}     // held during a restore
 	restores  chan *restoration // to the goroutine that leads
 	sending   sync.Mutex        // held while entries go to raft; see restore
+	lastSent  chan struct{}     // closed when raft has answered the last of them; nil before the first; guarded by sending
 }
 
 // Leader is the node that accepts commands.

@@ -15,15 +15,15 @@ import (
 //
 //  1. An append overlaps only while the node leads at least two voters. So every majority that raft counts has a follower in it.
 //  2. The transport holds back a follower's answer for an entry until [Stores.AwaitDurable] has returned nil for that entry. So when raft
-//     counts the first follower, the leader's copy is on disk, and the count is true.
-//  3. Only commands overlap. A change of the configuration is written after all earlier entries, and before raft uses it, so rule 1 holds
-//     for as long as an append is pending.
-//  4. At most one append is pending, and every other write waits for it, also that of a term or a vote. A leader becomes the follower of
-//     another only by storing a later term. So it acknowledges nothing, and gives no vote, before its whole log is on disk.
+//     counts the first follower, the leader's copy is on disk, and the count is true. A snapshot is on the leader's disk before it is sent.
+//  3. Only commands overlap. A change of the configuration is written after all earlier entries, and before raft commits by it, so rule 1
+//     holds for as long as an append is pending. If that write fails, raft steps down.
+//  4. At most one append is pending. Each later append, truncation, term and vote waits for it. A leader becomes the follower of another
+//     only by storing a later term. So it acknowledges nothing, and gives no vote, before its whole log is on disk.
 //  5. A failed append stays pending for ever. It releases no answer, and the guard ends the process, as it does if an append hangs.
 //
-// After a power failure, a follower may have an entry that its former leader has lost. That entry was not committed, and no other entry
-// can get the same term and index, because a node that restarts never leads the same term again.
+// After a power failure, a follower may have an entry that its former leader has lost. Nobody has relied on that entry, and the next leader
+// may commit or replace it. No other entry can get the same term and index, because a node that restarts never leads the same term again.
 
 // overlappingLogs is the log as raft sees it. Raft appends only from its main goroutine, and reads from several.
 type overlappingLogs struct {
@@ -97,6 +97,15 @@ func (l *overlappingLogs) DeleteRange(low, high uint64) error {
 
 // AwaitDurable returns nil when the entries that raft has appended up to an index are on disk. After an error, they never will be.
 func (s *Stores) AwaitDurable(index uint64) error { return s.logs.await(index) }
+
+// DurablePart returns how far the entries up to an index are on disk, without waiting. The entry at that place has the same term, because
+// a leader's first entry is no command.
+func (s *Stores) DurablePart(index uint64) uint64 {
+	if p := s.logs.pending.Load(); p != nil {
+		return min(index, p.entries[0].Index-1)
+	}
+	return index
+}
 
 func (l *overlappingLogs) await(index uint64) error {
 	p := l.pending.Load()

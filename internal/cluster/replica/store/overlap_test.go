@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -13,9 +14,11 @@ import (
 type heldLogs struct {
 	raft.LogStore
 	results chan error
+	begun   *atomic.Int32
 }
 
 func (h heldLogs) StoreLogs(logs []*raft.Log) error {
+	h.begun.Add(1)
 	if err := <-h.results; err != nil {
 		return err
 	}
@@ -23,14 +26,14 @@ func (h heldLogs) StoreLogs(logs []*raft.Log) error {
 }
 
 // leaderWithPendingAppend returns the stores of a leader whose entry 1 is not on disk yet.
-func leaderWithPendingAppend(t *testing.T) (s *Stores, results chan error) {
-	results = make(chan error)
+func leaderWithPendingAppend(t *testing.T) (*Stores, heldLogs) {
+	disk := heldLogs{raft.NewInmemStore(), make(chan error), new(atomic.Int32)}
 	s, err := OpenMemory(Config{NodeID: "n1", Logger: slog.New(slog.DiscardHandler), OnFatal: func(error) {},
 		LeadsOthers: func() bool { return true },
-		WrapLogs:    func(logs raft.LogStore) raft.LogStore { return heldLogs{logs, results} }})
+		WrapLogs:    func(raft.LogStore) raft.LogStore { return disk }})
 	noError(t, err)
 	noError(t, s.Logs().StoreLog(&raft.Log{Index: 1, Term: 1, Data: []byte("pending")}))
-	return s, results
+	return s, disk
 }
 
 func TestOverlap_AllButReadsWaitForThePendingAppendAndShareItsFailure(t *testing.T) {
@@ -40,15 +43,20 @@ func TestOverlap_AllButReadsWaitForThePendingAppendAndShareItsFailure(t *testing
 		"the next append": func(s *Stores) error { return s.Logs().StoreLog(&raft.Log{Index: 2, Term: 1}) },
 		"a truncation":    func(s *Stores) error { return s.Logs().DeleteRange(1, 1) },
 		"the last entry":  func(s *Stores) error { _, err := s.LastEntry(); return err },
+		"the first index": func(s *Stores) error { _, err := s.Logs().FirstIndex(); return err },
 		"a term":          func(s *Stores) error { return s.Stable().SetUint64([]byte("CurrentTerm"), 2) },
 		"another value":   func(s *Stores) error { return s.Stable().Set([]byte("key"), []byte("value")) },
 	} {
 		for _, result := range []error{nil, errDisk} {
 			synctest.Test(t, func(t *testing.T) {
-				s, results := leaderWithPendingAppend(t)
+				s, disk := leaderWithPendingAppend(t)
 				var read raft.Log
 				if err := errors.Join(s.Logs().GetLog(1, &read), s.AwaitDurable(0)); err != nil || string(read.Data) != "pending" {
 					t.Errorf("the pending entry reads as %q: %v", read.Data, err)
+				}
+
+				if got := s.DurablePart(1); got != 0 {
+					t.Errorf("the log counts as durable up to entry %d, want 0", got)
 				}
 
 				returned := make(chan error, 1)
@@ -57,8 +65,8 @@ func TestOverlap_AllButReadsWaitForThePendingAppendAndShareItsFailure(t *testing
 					t.Errorf("%s has not waited for the disk", name)
 				}
 
-				results <- result
-				close(results)
+				disk.results <- result
+				close(disk.results)
 				if err := <-returned; !errors.Is(err, result) {
 					t.Errorf("%s: got %v, want %v", name, err, result)
 				}
@@ -72,18 +80,35 @@ func TestOverlap_OnlyCommandsReturnEarly(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []raft.LogType{raft.LogNoop, raft.LogBarrier, raft.LogConfiguration} {
 		synctest.Test(t, func(t *testing.T) {
-			s, results := leaderWithPendingAppend(t)
-			results <- nil
-
+			s, disk := leaderWithPendingAppend(t)
 			returned := make(chan error, 1)
 			go func() {
 				returned <- s.Logs().StoreLogs([]*raft.Log{{Index: 2, Term: 1}, {Index: 3, Term: 1, Type: kind}})
 			}()
+			if synctest.Wait(); disk.begun.Load() > 1 {
+				t.Errorf("an append with a %v has begun beside the pending one", kind)
+			}
+
+			disk.results <- nil
 			if synctest.Wait(); len(returned) > 0 {
 				t.Errorf("an append with a %v has not waited for the disk", kind)
 			}
-			results <- nil
+			disk.results <- nil
 			noError(t, <-returned)
 		})
 	}
+}
+
+func TestOverlap_CloseWaitsForThePendingAppend(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s, disk := leaderWithPendingAppend(t)
+		closed := make(chan error, 1)
+		go func() { closed <- s.Close() }()
+		if synctest.Wait(); len(closed) > 0 {
+			t.Error("the stores were closed during an append")
+		}
+		disk.results <- nil
+		noError(t, <-closed)
+	})
 }
