@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -254,7 +255,10 @@ func (d *drift) once(args ...string) (text string, code int) {
 	d.t.Helper()
 	var out strings.Builder
 	c := &cli{getenv: func(name string) string { return d.env[name] }, out: &out, err: &out}
-	code = c.run(append([]string{"reconciliation", "once", "--redis", d.redisAddr, "--redis-user", d.user, "--confirm", "100ms", "--timeout", "20s"}, args...))
+	if !slices.Contains(args, "--redis") {
+		args = append([]string{"--redis", d.redisAddr}, args...)
+	}
+	code = c.run(append([]string{"reconciliation", "once", "--redis-user", d.user, "--confirm", "100ms", "--timeout", "20s"}, args...))
 	return out.String(), code
 }
 
@@ -329,6 +333,7 @@ func TestReconcileOnce_SaysWhatIsWrong(t *testing.T) {
 		{[]string{"-f", d.file("colour: red\n")}, exitUsage, "colour"},
 		{[]string{"-f", d.file("key_columns: [name]\n")}, exitUsage, "cannot be used"},
 		{[]string{"-f", file, "--sample", "2"}, exitUsage, "--sample"},
+		{[]string{"-f", file, "--redis", "a:1", "--redis", "u:s3cret@b:1"}, exitUsage, "--redis takes only one value"},
 		{[]string{"-f", file, "--from", "x"}, exitUsage, "--from"},
 		{[]string{"-f", file, "--mysql", "u:s3cret@tcp(127.0.0.1:1)/shop"}, exitUnavailable, "MySQL cannot be reached"},
 		{[]string{"-f", file, "--mysql", "nonsense s3cret"}, exitUsage, "mysql://user:password@host:port/database"},

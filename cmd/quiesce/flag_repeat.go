@@ -1,38 +1,42 @@
 package main
 
 import (
-	"errors"
-
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
-// refuseRepeats makes each flag that takes one value refuse a second, which would otherwise replace the first without a word.
-// The global flags may still be overridden, as a shell alias needs.
+// refuseRepeats makes each flag that takes one text refuse a second. Somebody who writes --key A --key B means both, and B would replace A
+// without a word. Nobody means two numbers or durations, so those can still be overridden, as a wrapper script does. So can the global flags.
 func refuseRepeats(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
 		child.Flags().VisitAll(func(f *pflag.Flag) {
-			_, isList := f.Value.(pflag.SliceValue)
-			isSwitch := f.NoOptDefVal != ""
 			isGlobal := cmd.Root().PersistentFlags().Lookup(f.Name) == f
-			if !isList && !isSwitch && !isGlobal && f.Value.Type() != "stringToString" {
-				f.Value = &singleValue{Value: f.Value}
+			if f.Value.Type() == "string" && !isGlobal {
+				f.Value = &singleText{Value: f.Value, flag: f.Name}
 			}
 		})
 		refuseRepeats(child)
 	}
 }
 
-// singleValue is the value of a flag that can be set only once.
-type singleValue struct {
+// singleText is the value of a flag that can be set only once.
+type singleText struct {
 	pflag.Value
-	given *string
+	flag  string
+	isSet bool
 }
 
-func (v *singleValue) Set(text string) error {
-	if v.given != nil && *v.given != text {
-		return errors.New("the flag takes only one value, and was already given another")
+func (v *singleText) Set(text string) error {
+	if v.isSet && text != v.String() {
+		return repeatedFlagError(v.flag)
 	}
-	v.given = &text
+	v.isSet = true
 	return v.Value.Set(text)
+}
+
+// repeatedFlagError has the name of a flag that was given twice. Unlike the error of pflag, it quotes no value, which may have a password.
+type repeatedFlagError string
+
+func (e repeatedFlagError) Error() string {
+	return "--" + string(e) + " takes only one value, but was given two"
 }

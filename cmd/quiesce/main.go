@@ -102,6 +102,9 @@ func (c *cli) root() *cobra.Command {
 		if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 { // the flag is unknown because the command is
 			return wantsCommand(cmd, cmd.Flags().Args())
 		}
+		if repeated, is := errors.AsType[repeatedFlagError](err); is {
+			err = repeated
+		}
 		return advise(usage("%w", err), "see %s --help", cmd.CommandPath())
 	})
 	root.Flags().BoolVar(&showVersion, "version", false, "show the version of this program")
