@@ -28,7 +28,13 @@ func (s *Server) cluster(ctx context.Context, in *Consistent) (*answer[api.Clust
 	}
 	out.Body.Warnings = slices.Concat(out.Body.Warnings, s.serverWarnings(ctx, out.Body.Nodes))
 	out.Body.Notices = slices.Concat(out.Body.Notices, s.fenceNotices(ctx))
-	blockers := explain.Blockers(s.cfg.Transactions.Transactions(ctx))
+	watched := s.cfg.Transactions.Transactions(ctx)
+	for _, source := range watched.Sources {
+		if source.Blind && exchangeOf(ctx).who().rights.Cover(access.Read, source.Source) {
+			out.Body.Unwatched = append(out.Body.Unwatched, explain.Unwatched(source))
+		}
+	}
+	blockers := explain.Blockers(watched)
 	for _, source := range slices.Sorted(maps.Keys(blockers)) {
 		if exchangeOf(ctx).who().rights.Cover(access.Read, source) {
 			out.Body.Blockers = append(out.Body.Blockers, blockers[source]...)

@@ -18,10 +18,11 @@ type Cluster struct {
 
 	Forming *Forming `json:"forming,omitempty" doc:"Present until the responding node has formed a cluster, or joined one"`
 
-	Asking   []AskingNode `json:"asking,omitempty" doc:"Nodes that ask to join and that the leader's configuration does not expect"`
-	Warnings []string     `json:"warnings,omitempty" doc:"What needs attention at the nodes: configurations that differ, overload, a slow disk, or dropped lines of the log"`
-	Notices  []string     `json:"notices,omitempty" doc:"What needs attention but should not stop a rolling restart, such as a failed reload of the configuration"`
-	Blockers []Why        `json:"blockers,omitempty" doc:"Sessions in MySQL that have waited long for a lock"`
+	Asking    []AskingNode `json:"asking,omitempty" doc:"Nodes that ask to join and that the leader's configuration does not expect"`
+	Warnings  []string     `json:"warnings,omitempty" doc:"What needs attention at the nodes: configurations that differ, overload, a slow disk, or dropped lines of the log"`
+	Notices   []string     `json:"notices,omitempty" doc:"What needs attention but should not stop a rolling restart, such as a failed reload of the configuration"`
+	Blockers  []Why        `json:"blockers,omitempty" doc:"Sessions in MySQL that have waited long for a lock"`
+	Unwatched []Why        `json:"unwatched,omitempty" doc:"Sources whose server refuses to list its transactions, so that blockers would go unnoticed"`
 
 	WayBack         string   `json:"way_back,omitempty" enum:"open,closed" doc:"Open until an upgrade is finished: the nodes can go back to the earlier version"`
 	OlderNodes      []string `json:"older_nodes,omitempty" doc:"Nodes that must be upgraded before the upgrade can be finished"`

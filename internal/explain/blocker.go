@@ -12,16 +12,17 @@ import (
 func Blockers(all api.Transactions) map[string][]api.Why {
 	bySource := map[string][]api.Why{}
 	for _, source := range all.Sources {
-		if source.Blind {
-			bySource[source.Source] = []api.Why{{
-				Text: sentence("In source " + source.Source + ", Quiesce cannot see whether sessions wait for locks, because of " + source.Detail),
-				Next: "To find a statement that has been running for long, as an administrator of MySQL, run: SHOW FULL PROCESSLIST"}}
-		}
 		for _, wait := range source.Waits {
 			bySource[source.Source] = append(bySource[source.Source], lockWait(source.Source, wait, all.Transactions))
 		}
 	}
 	return bySource
+}
+
+// Unwatched explains why Quiesce cannot see the waits of a source.
+func Unwatched(source api.TransactionSource) api.Why {
+	return api.Why{Text: sentence("In source " + source.Source + ", Quiesce cannot see whether sessions wait for locks, because of " + source.Detail),
+		Next: "To find a statement that has been running for long, as an administrator of MySQL, run: SHOW FULL PROCESSLIST"}
 }
 
 func lockWait(source string, wait api.LockWait, listed []api.Transaction) api.Why {

@@ -51,7 +51,7 @@ func Cluster(c api.Cluster) api.Why {
 	for _, warning := range slices.Concat(c.Warnings, c.Notices) {
 		causes = append(causes, api.Why{Text: sentence(warning)})
 	}
-	causes = slices.Concat(causes, c.Blockers, OutdatedTokens(c.OutdatedTokens), Disks(c.Nodes), Upgrade(c))
+	causes = slices.Concat(causes, c.Blockers, c.Unwatched, OutdatedTokens(c.OutdatedTokens), Disks(c.Nodes), Upgrade(c))
 
 	needed := voters/2 + 1
 	count := quorum(answering, voters, needed, len(c.Nodes)-voters)

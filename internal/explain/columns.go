@@ -18,9 +18,20 @@ func MissingColumns(m fsm.Mapping) string {
 	}
 
 	spec := mapping.SpecOf(m.Spec)
-	isExcluded := func(name string) bool { return m.Excluded != nil && slices.Contains(m.Excluded.Columns, name) }
-	undecided := slices.DeleteFunc(spec.Uncached(m.Columns), isExcluded)
-	missing := slices.DeleteFunc(slices.Clone(undecided), func(name string) bool { return !slices.Contains(m.Gained, name) })
+	var missing, harmless []string
+	hasUnlisted := false
+	for _, c := range spec.Uncached(m.Columns) {
+		switch {
+		case m.Excluded != nil && slices.Contains(m.Excluded.Columns, c.Name):
+		case !slices.Contains(m.Gained, c.Name):
+			hasUnlisted = true
+		default:
+			missing = append(missing, c.Name)
+			if !c.LooksSecret(spec.Table) {
+				harmless = append(harmless, c.Name)
+			}
+		}
+	}
 	if len(missing) == 0 {
 		return ""
 	}
@@ -29,21 +40,36 @@ func MissingColumns(m fsm.Mapping) string {
 	if len(missing) > 1 {
 		fact, them = "its values lack the new columns "+text.List(missing), "them"
 	}
-	if m.File != "" {
-		return fmt.Sprintf("%s; the next apply of its file adds %s unless the entry lists its columns, and exclude leaves %[2]s out for good", fact, them)
+
+	adding, excluding := "the next apply of its file, unless the entry lists its columns,", "exclude in the file"
+	if m.File == "" {
+		adding, excluding = addingCommand(m, harmless, hasUnlisted), cacheAdd(m.Name, "--exclude", missing)
+	}
+	if len(harmless) == 0 {
+		return fmt.Sprintf("%s; what looks secret is cached only if you name it, and %s leaves %s out for good", fact, excluding, them)
+	}
+	return fmt.Sprintf("%s; %s adds %s, and %s leaves %s out for good", fact, adding, text.List(harmless), excluding, them)
+}
+
+// addingCommand returns the command that adds just some columns to a cache. A star is shorter than the cache's own columns, but it would
+// also take the unlisted ones, which a person has chosen to leave out.
+func addingCommand(m fsm.Mapping, added []string, hasUnlisted bool) string {
+	spec := mapping.SpecOf(m.Spec)
+	kept := []string{"*"}
+	if hasUnlisted {
+		kept = nil
+		for _, c := range spec.Columns {
+			kept = append(kept, c.Name)
+		}
 	}
 
-	// A star takes no column that looks secret, but it would also take those that a person has chosen to leave out.
-	columns := []string{"*"}
-	if len(missing) < len(undecided) {
-		columns = nil
-		for _, c := range spec.Columns {
-			columns = append(columns, c.Name)
-		}
-		columns = append(columns, missing...)
+	flags := "--columns"
+	if spec.IsTyped(m.Columns) {
+		flags = "--typed " + flags
 	}
-	command := func(flag string, names []string) string {
-		return text.Command("quiesce cache add " + argument(m.Name) + " " + flag + " " + text.Shell(strings.Join(names, ",")))
-	}
-	return fmt.Sprintf("%s; %s adds %s, and %s leaves %[3]s out for good", fact, command("--columns", columns), them, command("--exclude", missing))
+	return cacheAdd(m.Name, flags, append(kept, added...))
+}
+
+func cacheAdd(name, flags string, columns []string) string {
+	return text.Command("quiesce cache add " + argument(name) + " " + flags + " " + text.Shell(strings.Join(columns, ",")))
 }

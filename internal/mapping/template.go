@@ -113,9 +113,9 @@ func (s Spec) Doubts() []Fault {
 		f.add("fold", "with lower, a key that has the row's own spelling is not removed; write both")
 	}
 	for i, text := range s.Templates() {
-		if meant, isCode := s.MeantTemplate(text, s.keyColumns()); isCode {
-			f.add(s.templateField(i), "%s has a variable of a programming language, which each key will contain literally; "+
-				"if you do not want that, write %s", text, meant)
+		meant, _ := s.MeantTemplate(text, s.keyColumns())
+		if meant = strings.ReplaceAll(meant, "#{", "{"); meant != text {
+			f.add(s.templateField(i), "%s looks like source code, but each key will have its signs literally; if you do not want that, write %s", text, meant)
 		}
 	}
 	return f

@@ -53,8 +53,8 @@ func NeedsAttention(ctx context.Context, call Call) (Attention, error) {
 		summary = "Nothing needs attention. " + summary
 	}
 
-	// Any stranger can send an unknown token, so that is listed, but raises no alarm.
-	alarms := len(all) - found.warnings
+	// Any stranger can send an unknown token, and a harmless report can blind the watch. So these are listed, but raise no alarm.
+	alarms := len(all) - found.warnings - len(cluster.Unwatched)
 	if slices.ContainsFunc(cluster.OutdatedTokens, func(t api.OutdatedToken) bool { return t.Unknown }) {
 		alarms--
 	}

@@ -39,15 +39,15 @@ func TestColumn_ThatATableHasGainedIsNamedUntilItIsCachedOrExcluded(t *testing.T
 	tier.Full(t)
 	t.Parallel()
 	w, v := startRemovalWorld(t)
-	w.Exec("CREATE TABLE users (id INT PRIMARY KEY, name TEXT, salary INT)")
-	w.Exec("INSERT INTO users VALUES (1, 'Bob', 7)")
-	w.Run("cache add users --columns id,name")
+	w.Exec("CREATE TABLE users (id INT PRIMARY KEY, name TEXT, salary INT, active BOOL)")
+	w.Exec("INSERT INTO users VALUES (1, 'Bob', 7, TRUE)")
+	w.Run("cache add users --typed --columns id,name,active")
 	awaitOutput(w, "quiesce cache status --check", "!lack")
 
 	for _, table := range []string{"users", "carts", "orders"} {
-		w.Exec("ALTER TABLE " + table + " ADD banned INT NOT NULL DEFAULT 1")
+		w.Exec("ALTER TABLE " + table + " ADD banned BOOL NOT NULL DEFAULT 1, ADD password CHAR(8) DEFAULT 'hunter2'")
 	}
-	const note = "its values lack the new column banned"
+	const note = "its values lack the new columns banned"
 	w.Cluster.Shell().Run(t, "quiesce key check users 1").Want(t, 0, note, "!salary")
 	v.Await("caches", note)
 	v.Await("row?name=users&pk=1", note)
@@ -56,10 +56,12 @@ func TestColumn_ThatATableHasGainedIsNamedUntilItIsCachedOrExcluded(t *testing.T
 
 	follow(w, awaitOutput(w, "quiesce cache status users", note), "--columns")
 	follow(w, awaitOutput(w, "quiesce cache status carts", note), "--columns")
-	follow(w, awaitOutput(w, "quiesce cache status orders", note), "--exclude")
+	for _, cache := range []string{"users", "carts", "orders"} {
+		follow(w, awaitOutput(w, "quiesce cache status "+cache, "password"), "--exclude")
+	}
 	awaitOutput(w, "quiesce cache wait && quiesce cache status --check", "!lack")
 	for key, want := range map[string]string{
-		"users:1": `{"id":1,"name":"Bob","banned":1}`, "carts:1": `{"id":1,"n":0,"banned":1}`, "orders:1": `{"id":1,"n":0}`,
+		"users:1": `{"id":1,"name":"Bob","active":true,"banned":true}`, "carts:1": `{"id":1,"n":0,"banned":1}`, "orders:1": `{"id":1,"n":0}`,
 	} {
 		if got := w.Value(key); got != want {
 			t.Errorf("%s is %s, want %s", key, got, want)
@@ -148,17 +150,35 @@ func TestTemplate_OfASideTableRaisesNoDoubtUnlessItIsWrong(t *testing.T) {
 	}
 	w.Run("cache adopt communities --yes --key community:{name_lc:text}")
 
-	for table, rows := range map[string]string{"no_rules": "", "few_rules": "('club1'), ('club2')", "misspelled": "('Club1'), ('Club2')"} {
-		w.Exec("CREATE TABLE " + table + " (name VARBINARY(20) PRIMARY KEY)")
-		if rows != "" {
-			w.Exec("INSERT INTO " + table + " VALUES " + rows)
+	w.Exec("CREATE TABLE articles (id INT PRIMARY KEY)")
+	for id := range 50 {
+		w.Exec("INSERT INTO articles VALUES (?)", id)
+		w.Redis.Do("SET", fmt.Sprint("article:", id), "x", "EX", 600)
+	}
+	w.Run("cache adopt articles --yes --key article:{id}")
+
+	for _, c := range []struct {
+		table, columns, rows, key string
+		isWrong                   bool
+	}{
+		{"no_rules", "name_lc VARBINARY(20) PRIMARY KEY", "", "community:{name_lc:text}", false},
+		{"few_rules", "name VARBINARY(20) PRIMARY KEY", "('club1'), ('club2')", "community:{name:text}", false},
+		{"misspelled", "name_lc VARBINARY(20) PRIMARY KEY", "('Club1'), ('Club2')", "community:{name_lc:text}", true},
+		{"awards", "article_id INT PRIMARY KEY", "(7)", "article:{article_id}", false},
+		{"covers", "id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES articles (id)", "(7)", "article:{id}", false},
+		{"comments", "id INT PRIMARY KEY, article_id INT", "(1, 41), (2, 42)", "article:{id}", true},
+	} {
+		table := c.table
+		w.Exec("CREATE TABLE " + table + " (" + c.columns + ")")
+		if c.rows != "" {
+			w.Exec("INSERT INTO " + table + " VALUES " + c.rows)
 		}
 
 		const doubt = "most keys of the form"
-		plan := w.Run("cache adopt " + table + " --yes --key community:{name:text}")
-		if isWrong := table == "misspelled"; strings.Contains(plan, doubt) != isWrong {
+		plan := w.Run("cache adopt " + table + " --yes --key " + c.key)
+		if strings.Contains(plan, doubt) != c.isWrong {
 			t.Errorf("the plan of %s is %s", table, plan)
-		} else if isWrong {
+		} else if c.isWrong {
 			awaitOutput(w, "quiesce cache status "+table, doubt)
 		} else {
 			awaitOutput(w, "quiesce cache status "+table, "!"+doubt, "!still looking", "!Redis has no key")
@@ -216,6 +236,10 @@ func TestWhy_SeesBesideAStatementWithAnEmoji(t *testing.T) {
 	// Only MySQL 9 cannot list its transactions meanwhile, and then its error is quoted.
 	isExplained := regexp.MustCompile(`has waited for a row lock|MySQL error 3854: Cannot convert string \[hidden\]`)
 	harness.Until(t, "why to report the wait", func() bool { return isExplained.MatchString(w.Cluster.Shell().Run(t, "quiesce why").Output) })
+
+	if why := w.Cluster.Shell().Run(t, "quiesce why --check"); strings.Contains(why.Output, "3854") && why.Code != 0 {
+		t.Errorf("the statement may be harmless, but the check fails: %s", why.Output)
+	}
 
 	// After any DDL, a barrier has to look at the process list.
 	w.Exec("ALTER TABLE other COMMENT 'changed'")

@@ -3,6 +3,8 @@ package adopt
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/quiescehq/quiesce/internal/backend/mysql"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
@@ -11,7 +13,10 @@ import (
 
 // An application's value may join several tables, so that each of them is adopted with the same template. A side table, such as the
 // rules of a community, may have a row for only a few of the keys. The other keys do not speak against its template if they have a row in
-// the main table. A wrong column or spelling still shows, because the side table's own rows then name no row of the main table.
+// the main table.
+//
+// A wrong column must still raise a doubt, so a table counts as a side table only if its column refers to the main table, and its own rows
+// do not contradict that. Equal numbers prove nothing, because two tables that count their rows have the same ids.
 
 // sideRowsMax is the number of rows with which a side table is recognized.
 const sideRowsMax = 10
@@ -68,7 +73,7 @@ func (m *mainTables) have(ctx context.Context, at int, key string) bool {
 	return false
 }
 
-// recognize returns the verifier of another cache's template, unless most of the mapping's first rows have no row there.
+// recognize returns the verifier of another cache's template, if that cache has a main table of the mapping's.
 func (m *mainTables) recognize(ctx context.Context, at int, other *mapping.Mapping, template string) verifier {
 	if m.reader.Servers[other.Spec().Source] == nil {
 		return nil
@@ -99,8 +104,23 @@ func (m *mainTables) recognize(ctx context.Context, at int, other *mapping.Mappi
 			}
 		}
 	}
-	if balance < 0 {
+
+	columns := m.own.columnsIn(m.rule.Spec().Templates()[at])
+	hasSameTexts := !m.own.hasKind(columns, mapping.KindInteger) && (balance > 0 || slices.Equal(columns, main.columnsIn(template)))
+	if balance < 0 || (!hasSameTexts && !m.own.refersTo(ctx, main, columns)) {
 		return nil
 	}
 	return verify
+}
+
+// refersTo reports whether one of some columns is named after another table, as article_id is, or has a foreign key to it.
+func (t *table) refersTo(ctx context.Context, other *table, columns []string) bool {
+	if slices.ContainsFunc(columns, func(name string) bool { return other.stem != "" && strings.Contains(letters(name), other.stem) }) {
+		return true
+	}
+
+	references, _ := t.source.References(ctx, t.name) // the next search tries again
+	return slices.ContainsFunc(references, func(r mysql.Reference) bool {
+		return r.Parent == other.name && slices.ContainsFunc(columns, func(name string) bool { return r.On[name] != "" })
+	})
 }

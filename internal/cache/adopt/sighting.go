@@ -69,6 +69,9 @@ func (x *sighting) conclude(spec mapping.Spec, missing []string) {
 		if hasLostAllRows := x.counts[at].withRow+x.counts[at].unfit == 0 && !slices.Contains(missing, template); hasLostAllRows {
 			doubt = "" // its keys have had rows, as before a TRUNCATE
 		}
+		if hasOnlyOtherData := x.counts[at].kept > 0 && slices.Contains(missing, template); hasOnlyOtherData && doubt == "" {
+			doubt = "Redis has had only kept keys of the form " + template + ", and none with a row yet"
+		}
 		if x.lacksConstantKey(at) {
 			doubt = "Redis has had no key " + template + " lately; if your application has read it, check its spelling"
 		}

@@ -36,7 +36,7 @@ func (t Tally) refutes() bool { return t.unfit >= samplesMax && t.withRow < samp
 
 // Doubt returns what speaks against a template, or "".
 func (t Tally) Doubt(template string, withExample bool) string {
-	if t.keys() > t.unfit && t.withRow <= t.rowless && t.unfit <= t.rowless {
+	if t.keys()-t.kept > t.unfit && t.withRow <= t.rowless && t.unfit <= t.rowless {
 		return "most keys of the form " + template + " have no row, so the template may have the wrong column or spelling " +
 			"(if they are other data, name them under keep)"
 	}

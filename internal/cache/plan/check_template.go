@@ -6,13 +6,13 @@ import (
 )
 
 // refuseSourceCode refuses a new template that has the variables of a programming language, unless Redis has keys of literally that
-// form. Such a cache would pass its barriers while the application's keys stay stale.
+// form, or the user has declared that it may have none. Such a cache would pass its barriers while the application's keys stay stale.
 func (d *checking) refuseSourceCode(ctx context.Context) error {
 	columns := d.spec.KeyColumnNames(columnsOf(d.table))
 	for at, template := range d.spec.Templates() {
 		meant, isCode := d.spec.MeantTemplate(template, columns)
 		isPresent := d.old != nil && slices.Contains(d.old.Templates(), template)
-		if !isCode || isPresent {
+		if !isCode || isPresent || slices.Contains(d.spec.MayBeAbsent, template) {
 			continue
 		}
 
@@ -25,8 +25,12 @@ func (d *checking) refuseSourceCode(ctx context.Context) error {
 			return err
 		}
 		if at >= len(found) || found[at].Read == 0 {
-			return invalid("the key %s has a variable of a programming language, and Redis has no key of literally that form; write %s",
-				template, meant)
+			wayOut := "store one such key first"
+			if d.adopt {
+				wayOut = "list it under may_be_absent in a file"
+			}
+			return invalid("the key %s has a variable of a programming language, and no key of literally that form was found in Redis; "+
+				"write %s (if the keys do have that form, %s)", template, meant, wayOut)
 		}
 	}
 	return nil

@@ -182,7 +182,7 @@ func (d *draft) addColumns(t valueTable) {
 			if d.keepsColumns && slices.Contains(d.remembered().Columns, name) {
 				d.advise("left out", "columns", name+", which was excluded earlier", "naming it in --columns caches it again")
 			} else if d.isEntry && all && !slices.Contains(d.spellOut(d.askedToExclude), name) {
-				d.advise("left out", "columns", name+", which was excluded earlier", "to cache it again, "+d.howToList(t, c.Name))
+				d.advise("left out", "columns", "column "+name+" stays out, because it was excluded earlier", "to cache it again, "+d.howToList(t, c.Name))
 				d.cautions = append(d.cautions, d.plan.Notes[len(d.plan.Notes)-1])
 			}
 		case all && !slices.Contains(d.added, name) && d.whyWithheld(t, c) != "":
@@ -210,7 +210,7 @@ func (d *draft) addColumns(t valueTable) {
 func (d *draft) completeColumn(t valueTable, spec *mapping.ColumnSpec) {
 	c := t.column(spec.Name)
 	if d.typed {
-		t.chooseTypedFormat(c, spec)
+		*spec = c.Typed(*spec)
 	}
 	if c.Kind == mapping.KindBinary && spec.Format == "" && d.spec.Encoding != mapping.Raw {
 		spec.Binary = cmp.Or(spec.Binary, mapping.BinaryHex)

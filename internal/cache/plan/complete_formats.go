@@ -11,19 +11,6 @@ func isLocalTime(c mapping.Column) bool { return c.Base() == "datetime" || isDat
 
 func isDate(c mapping.Column) bool { return c.Base() == "date" }
 
-// chooseTypedFormat leaves a column alone whose form somebody has chosen.
-func (t valueTable) chooseTypedFormat(c mapping.Column, spec *mapping.ColumnSpec) {
-	switch {
-	case spec.Format != "", spec.String, spec.Binary != "":
-	case isLocalTime(c), c.Base() == "timestamp":
-		spec.Format = mapping.FormatRFC3339
-	case c.IsBoolean(), c.Type == "bit(1)":
-		spec.Format = mapping.FormatBool
-	case c.Kind == mapping.KindBinary:
-		spec.Binary = mapping.BinaryBase64
-	}
-}
-
 func (t valueTable) formatsTimestamp() bool {
 	return slices.ContainsFunc(*t.cached, func(spec mapping.ColumnSpec) bool {
 		return spec.Format != "" && t.column(spec.Name).Base() == "timestamp"

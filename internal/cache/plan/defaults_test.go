@@ -29,31 +29,42 @@ func TestEntry_OfARollbackPublishesNoExcludedColumn(t *testing.T) {
 	w.carryOut(w.plan(w.request("apply {exclude: [bonus]}")))
 
 	rollback := w.plan(w.request("apply {}"))
-	if lists(mapping.SpecOf(rollback.Spec).Columns, "bonus") || !strings.Contains(said(rollback), "bonus, which was excluded earlier; to cache it again, list it") {
+	if lists(mapping.SpecOf(rollback.Spec).Columns, "bonus") || !strings.Contains(said(rollback), "bonus stays out, because it was excluded earlier; to cache") {
 		t.Errorf("the rollback has the specification %s, and says %q; want no bonus, and how to get it", rollback.Spec, said(rollback))
 	}
 	if named := w.plan(w.request("apply {columns: [id, bonus]}")); !lists(mapping.SpecOf(named.Spec).Columns, "bonus") {
 		t.Errorf("a file that names bonus has the specification %s", named.Spec)
+	}
+
+	w.migrate("drop bonus")
+	w.migrate("add city")
+	if later := w.plan(w.request("apply {}")); !lists(mapping.SpecOf(later.Spec).Columns, "city") {
+		t.Errorf("the exclusion of a dropped column holds back a new one: %s", said(later))
 	}
 }
 
 func TestMappingFile_DropsOnlyAFilterThatItNames(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	const filter = "where: [{column: id, op: '>', value: 1}]"
-	w.carryOut(w.plan(w.request("-f {" + filter + ", embed: [{table: posts, " + filter + "}]}")))
+	w.carryOut(w.plan(w.request("-f {where: [{column: salary, op: '>', value: 1}]}")))
 
 	for spec, want := range map[string]int{
-		`{"ttl_ms":60000}`:                 1,
-		`{"embed":[{"table":"posts"}]}`:    2,
-		`{"where":[]}`:                     0,
-		`{"primary_key":["id"]}`:           0,
-		`{"table":"members","ttl_ms":900}`: 0,
+		`{"ttl_ms":60000}`:       1,
+		`{"primary_key":["id"]}`: 1,
+		`{"table":"members"}`:    1,
+		`{"where":[]}`:           0,
+		`{"mode":"invalidate"}`:  0,
+		`{"primary_key":["id"],"columns":[{"name":"id"}]}`: 0,
 	} {
 		plan := w.plan(api.CacheRequest{Spec: []byte(spec)})
-		if got := strings.Count(string(plan.Spec), `"where"`); got != want || plan.Spec == nil {
+		if got := strings.Count(string(plan.Spec), `"where"`); got != want || len(plan.Obstacles) > 0 {
 			t.Errorf("%s leaves %d filters, want %d: %s %s", spec, got, want, plan.Spec, said(plan))
 		}
+	}
+
+	w.migrate("drop salary")
+	if got := said(w.plan(w.request("-f {ttl_ms: 60000}"))); !strings.Contains(got, "where: []") {
+		t.Errorf("without the column of its filter, the plan says %q", got)
 	}
 }
 
@@ -75,10 +86,11 @@ func TestTemplate_FromSourceCodeIsRefusedWithItsCorrection(t *testing.T) {
 		"user:$userId": "user:{id}", "user:%(email)s": "user:{email}", "user:{{.ID}}": "user:{id}", "user:{id}:%s": "user:{id}:{COLUMN}",
 
 		"user:{id}": "", "users:all": "", "{{users}}:all": "", "{{email}}:{id}": "", "Shop$Users::{id}": "", "q%3d{id}": "", "%d0%bf:{id}": "",
+		"USER#{id}": "", "ORG#{email}#USER#{id}": "", "Config$Holder::all": "", "Outer$Email::{id}": "", "price:${id} --may_be_absent price:${id}": "",
 	} {
 		w := newWorld(t)
 		got := said(w.plan(w.request("adopt --keys " + template)))
-		if isRefused := strings.Contains(got, "REFUSED"); isRefused != (want != "") || (isRefused && !strings.HasSuffix(got, "write "+want+"\n")) {
+		if isRefused := strings.Contains(got, "REFUSED"); isRefused != (want != "") || (isRefused && !strings.Contains(got, "write "+want+" (")) {
 			t.Errorf("%s: got %q, want the correction %q", template, got, want)
 		}
 	}
@@ -131,6 +143,7 @@ func TestFormerKeys_GoByThemselvesOnlyIfTheCacheOwnsThem(t *testing.T) {
 		level       int
 	}{
 		{"add", "a cleanup removes them in an hour", fsm.Level},
+		{"add --key member:{email}", "a cleanup removes them in an hour", fsm.Level},
 		{"add", "removes them with --yes", fsm.LevelMin},
 		{"add --owns_prefix false", "stay in cache", fsm.Level},
 		{"add --mode invalidate --owns_prefix true", "removes them with --yes", fsm.Level},

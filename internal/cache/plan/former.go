@@ -14,12 +14,12 @@ import (
 // formerKeysStayFor gives readers the time to move to the new keys of a cache.
 const formerKeysStayFor = time.Hour
 
-// plannedCleanup returns the cleanup that follows a change of a cache's keys, or nil. There is one only for keys that Quiesce has
+// plannedCleanup returns the cleanup for a change that leaves keys behind, or nil. There is one only for keys that Quiesce has
 // written and owns, and only within one Redis, because the former one may be meant as a fallback.
 func (p *Planner) plannedCleanup(name string, old, now mapping.Spec) *fsm.NewCleanup {
 	isOwn := old.Mode == mapping.WriteThrough && old.OwnsPrefix
 	isUpgraded := p.Log.Level() >= fsm.Level
-	if !isOwn || !isUpgraded || old.Target != now.Target || !dropsKeys(old, now) {
+	if !isOwn || !isUpgraded || old.Target != now.Target {
 		return nil
 	}
 
@@ -35,7 +35,7 @@ func (p *Planner) plannedCleanup(name string, old, now mapping.Spec) *fsm.NewCle
 
 // noteFormerKeys says what becomes of the keys that a changed cache no longer updates.
 func (d *checking) noteFormerKeys() {
-	if d.plannedCleanup(d.name, *d.old, d.spec) != nil {
+	if d.leavesKeys() && d.plannedCleanup(d.name, *d.old, d.spec) != nil {
 		d.note("changes", "the former keys are no longer updated, and a cleanup removes them in an hour; %s removes them sooner. "+
 			"To keep them, cancel that cleanup with the command that %s prints; a change back cancels it too",
 			text.Command(explain.CleanupCommand(d.name, *d.old)+" --yes"), text.Command("quiesce cache status "+text.Shell(d.name)))
@@ -44,13 +44,18 @@ func (d *checking) noteFormerKeys() {
 	}
 }
 
-func dropsKeys(old, now mapping.Spec) bool {
-	return slices.ContainsFunc(old.KeyPatterns(), func(pattern string) bool { return !slices.Contains(now.KeyPatterns(), pattern) })
+// leavesKeys reports whether the present cache has keys that the planned one cannot have. Their pattern may be the same, as for order:{name}
+// and order:{id}.
+func (d *draft) leavesKeys() bool {
+	former, unusable := new(mapping.Cache).Compile(d.name, d.record.Revision, d.record.Spec, d.record.Columns)
+	planned, err := Keys(d.spec, d.table)
+	return unusable == nil && err == nil && !planned.Covers(former)
 }
 
 // FormerKeys returns what to do about the keys that a changed cache no longer updates, or "" if there are none.
 func FormerKeys(name string, old, now mapping.Spec) string {
-	if old.Target == now.Target && !dropsKeys(old, now) {
+	dropped := slices.ContainsFunc(old.KeyPatterns(), func(pattern string) bool { return !slices.Contains(now.KeyPatterns(), pattern) })
+	if old.Target == now.Target && !dropped {
 		return ""
 	}
 	if old.Target == now.Target {

@@ -209,7 +209,7 @@ func (w *world) request(line string) api.CacheRequest {
 	flags := map[string]any{"adopt": command == "adopt"}
 	for pair := range slices.Chunk(strings.Fields(rest), 2) {
 		switch name := strings.TrimPrefix(pair[0], "--"); name {
-		case "columns", "exclude", "embed", "renamed", "keys", "prefixes":
+		case "columns", "exclude", "embed", "renamed", "keys", "prefixes", "may_be_absent":
 			flags[name] = strings.Split(strings.Trim(pair[1], "'"), ",")
 		case "keep":
 			flags[name] = []string{pair[1]}

@@ -37,7 +37,7 @@ type parsing struct {
 // parse reads the text of a configuration file. Settings that are not in it stay unchanged.
 func (c *Config) parse(content []byte, dir string, getenv func(string) string) (p *parsing, err error) {
 	p = &parsing{getenv: getenv, dir: dir}
-	p.lines, err = yamlfile.Reader{Tag: "yaml", Text: p.replaceReferences}.Decode(content, c)
+	p.lines, err = yamlfile.Reader{IgnoresNull: true, Tag: "yaml", Text: p.replaceReferences}.Decode(content, c)
 	if err != nil {
 		return p, err
 	}

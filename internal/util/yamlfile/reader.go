@@ -52,6 +52,9 @@ type Reader struct {
 	Extensions bool
 	// Text returns what is read in place of a single value. It may be nil.
 	Text func(at Place, written string) (string, error)
+
+	// IgnoresNull leaves a setting that is spelled null out of the lines, as if the text did not name it.
+	IgnoresNull bool
 }
 
 // Decode reads UTF-8 text into the struct to which into points. Fields that the text does not name stay unchanged. It
@@ -112,7 +115,7 @@ func (d *decoding) value(n *yaml.Node, at Place, out reflect.Value, isSwitch boo
 	if n = resolved(n); !d.visit(n, at) {
 		return
 	}
-	if isNotGiven := isNull(n) && n.Value != ""; at.Setting != "" && !isNotGiven {
+	if isNotGiven := d.IgnoresNull && isNull(n) && n.Value != ""; at.Setting != "" && !isNotGiven {
 		d.lines[at.Setting] = at.Line
 	}
 
