@@ -11,7 +11,8 @@ func refuseRepeats(cmd *cobra.Command) {
 	for _, child := range cmd.Commands() {
 		child.Flags().VisitAll(func(f *pflag.Flag) {
 			isGlobal := cmd.Root().PersistentFlags().Lookup(f.Name) == f
-			if f.Value.Type() == "string" && !isGlobal {
+			isSwitch := f.NoOptDefVal != "" // as in --wait, which --wait=granted refines
+			if f.Value.Type() == "string" && !isGlobal && !isSwitch {
 				f.Value = &singleText{Value: f.Value, flag: f.Name}
 			}
 		})

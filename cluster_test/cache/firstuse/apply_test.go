@@ -116,7 +116,7 @@ func TestApply_OneBadEntryChangesNothing(t *testing.T) {
 		u.Write(t, "bad.yaml", "services: {web: {}}\ncaches:\n  orders: {}\n  "+entry+"\n")
 		u.want("quiesce apply -f bad.yaml --yes", 64, says, "nothing was changed")
 	}
-	u.want("quiesce cache add orders --key 'o:#{id}' --dry-run", 0, "instead of #{id}")
+	u.want("quiesce cache add orders --key 'o:#{id}' --dry-run", 64, "write o:{id}")
 	u.want("quiesce export", 0, "caches: {}", "services: {}")
 	u.want("quiesce cache status --check", 66, "nothing was checked")
 	u.want("quiesce why", 0, "Nothing needs attention")

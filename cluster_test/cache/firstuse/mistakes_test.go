@@ -85,7 +85,7 @@ func TestMistakes_InTheConfigurationAreNamedByEveryCommand(t *testing.T) {
 		{add("port", "cache"), 69, "quiesce: no MySQL listens at the address in sources.port.dsn; check the host and the port"},
 		{add("blind", "cache"), 64, "grant it SELECT"},
 		{add("main", "open"), 1, "Redis needs a password; add it to targets.open"},
-		{add("log", "cache") + " --way binlog", 64, "MySQL refuses the user name or the password in sources.log.binlog.dsn"},
+		{strings.Replace(add("log", "cache"), "outbox", "binlog", 1), 64, "MySQL refuses the user name or the password in sources.log.binlog.dsn"},
 		{add("main", "cache") + " --table order", 64, "orders"},
 		{"quiesce source ls", 0, "MySQL refuses the user name or the password in sources.password.dsn"},
 		{"quiesce target ls", 0, "Redis needs a password; add it to targets.open"},

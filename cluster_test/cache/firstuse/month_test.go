@@ -27,6 +27,8 @@ type team struct {
 	schema  []string // all statements so far, for a rebuild
 	rows    int
 	theirs  map[string]string // the strings of other programs
+
+	excludedEarlier []string // these columns stay out until a file lists them
 }
 
 func newTeam(t *testing.T, file declared) *team {
@@ -103,7 +105,8 @@ func (m *team) expected() map[string]string {
 		key, fields := m.file.key, map[string]any{}
 		for i, name := range names {
 			key = strings.ReplaceAll(key, "{"+name+"}", cells[i].String)
-			if cells[i].Valid && !slices.Contains(strings.Split(m.file.exclude, ", "), name) && name != "password" && name != "totp_secret" {
+			isExcluded := slices.Contains(strings.Split(m.file.exclude, ", "), name) || slices.Contains(m.excludedEarlier, name)
+			if cells[i].Valid && !isExcluded && name != "password" && name != "totp_secret" {
 				fields[name] = cells[i].String
 			}
 		}
@@ -198,6 +201,9 @@ func TestApply_CacheKnowsItsKeysAfterAnyChanges(t *testing.T) {
 		if removal := pick("", "", "", "quiesce cache rm users --yes", "quiesce cache rm users --keys"); removal != "" {
 			m.want(removal, 0)
 			m.work()
+			m.excludedEarlier = nil
+		} else {
+			m.excludedEarlier = append(m.excludedEarlier, strings.Split(m.file.exclude, ", ")...)
 		}
 		next := declared{pick("u:{id}", "user:{email}"), pick("hash", "json"), "password" + pick("", ", name", ", fax")}
 		if next == m.file {

@@ -225,7 +225,7 @@ func TestAdopt_UnreadableKeysAreInDoubtUntilTheyExpireOrAreRepaired(t *testing.T
 	w.await("quiesce cache status old --check", 65, "unknown", "before the adoption", "expires within", "quiesce cache repair old")
 	w.awaitBarrier("old", nil)
 	w.wantKept(keysOf("old:%d", 1, rows)...)
-	w.want("quiesce cache repair old", 65)
+	w.want("quiesce cache repair old", 0)
 	w.await("quiesce cache status old --check", 0, "!before the adoption")
 
 	w.redis.Do("SET", "brief:1", pickle(1), "EX", 10)

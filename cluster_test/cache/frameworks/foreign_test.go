@@ -259,7 +259,7 @@ func TestRepair_WarnsAndAsksOnlyAtATerminal(t *testing.T) {
 	const warning = "this removes all keys product:{id} that Quiesce cannot compare"
 	w.want("echo n | script -qec 'quiesce cache repair products' /dev/null", 1, warning, "[y/N]", "nothing was changed")
 	w.wantKept(all...)
-	w.want("quiesce cache repair products </dev/null", 65, warning, "![y/N]")
+	w.want("quiesce cache repair products </dev/null", 0, warning, "![y/N]")
 	w.awaitGone(all...)
 	w.want("script -qec 'quiesce cache repair products --yes --no-wait' /dev/null </dev/null", 0, warning, "![y/N]")
 }

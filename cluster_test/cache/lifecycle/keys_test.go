@@ -154,7 +154,7 @@ func TestCacheAdd_TakesFilesAsPeopleHaveThem(t *testing.T) {
 	s.quiesce("cache add @ -f "+file("ttl_ms: 7d"), 0, `orders:1 = {"id":1,"hash":"61"}`)
 	s.quiesce("cache add @ --dry-run --columns id --ttl 1h -f "+file("ttl_ms: 7d"), 64, "--columns cannot be used with -f: write that into the file")
 	s.quiesce("cache add @ --dry-run -f "+file("ttl_ms: 7d"), 0)
-	s.quiesce("cache add @ --ttl 1w --key 'o:${id}' --dry-run", 0, "instead of ${id}")
+	s.quiesce("cache add @ --ttl 1w --key 'o#{id}' --dry-run", 0, "if you do not want that, write o{id}")
 	for _, format := range []string{"table", "yaml", "json"} {
 		shown := file(s.quiesce("mapping show @ -o "+format, 0))
 		s.quiesce("mapping apply @ -f "+shown, 0, "is saved")
