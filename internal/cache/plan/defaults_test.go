@@ -36,7 +36,13 @@ func TestEntry_OfARollbackPublishesNoExcludedColumn(t *testing.T) {
 		t.Errorf("a file that names bonus has the specification %s", named.Spec)
 	}
 
-	w.migrate("drop bonus")
+	w.migrate("rename bonus extra")
+	if renamed := w.plan(w.request("apply {}")); lists(mapping.SpecOf(renamed.Spec).Columns, "extra") {
+		t.Errorf("the excluded column returns under its new name: %s", renamed.Spec)
+	}
+
+	w.migrate("drop extra")
+	w.carryOut(w.plan(w.request("apply {}")))
 	w.migrate("add city")
 	if later := w.plan(w.request("apply {}")); !lists(mapping.SpecOf(later.Spec).Columns, "city") {
 		t.Errorf("the exclusion of a dropped column holds back a new one: %s", said(later))
