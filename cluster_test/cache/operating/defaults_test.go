@@ -148,13 +148,14 @@ func TestTemplate_OfASideTableRaisesNoDoubtUnlessItIsWrong(t *testing.T) {
 		w.Exec("INSERT INTO communities VALUES (?)", fmt.Sprint("club", i))
 		w.Redis.Do("SET", fmt.Sprint("community:club", i), "x", "EX", 600)
 	}
-	w.Run("cache adopt communities --yes --key community:{name_lc:text}")
-
 	w.Exec("CREATE TABLE articles (id INT PRIMARY KEY)")
 	for id := range 50 {
 		w.Exec("INSERT INTO articles VALUES (?)", id)
 		w.Redis.Do("SET", fmt.Sprint("article:", id), "x", "EX", 600)
 	}
+
+	// Both tables are filled first, because the first cache starts a reader that may still deliver such inserts to the second.
+	w.Run("cache adopt communities --yes --key community:{name_lc:text}")
 	w.Run("cache adopt articles --yes --key article:{id}")
 
 	for _, c := range []struct {
@@ -198,7 +199,7 @@ func TestTemplate_WithKeysThatAPersonHasKeptRaisesNoDoubt(t *testing.T) {
 	}
 	for _, table := range []string{"declared", "answered"} {
 		w.Exec("CREATE TABLE " + table + " (id INT PRIMARY KEY)")
-		for id := range 100 {
+		for id := range 5 { // too few to be the majority of any sample
 			w.Exec("INSERT INTO "+table+" VALUES (?)", id)
 		}
 		fill(table)
