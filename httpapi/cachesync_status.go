@@ -2,8 +2,8 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/orphan"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
 	"github.com/quiescehq/quiesce/internal/explain"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // Caches says whether caches are right. It is used only on the leader.
@@ -68,7 +69,7 @@ func cacheShownTo(who caller, cache api.Cache) api.Cache {
 	case !who.rights.Cover(access.Read, scopeName(p.Mapping+p.Source+p.Target)):
 		cache.Pause = nil
 	case p.Reason != "":
-		cache.Why += fmt.Sprintf(": %q", p.Reason)
+		cache.Why += ": " + text.Inert(strconv.Quote(p.Reason))
 	}
 	return cache
 }

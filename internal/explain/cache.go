@@ -18,7 +18,7 @@ func Cache(c api.Cache, open []api.Reconciliation) api.Why {
 	w := api.Why{Text: c.Name + " is in step with its table."}
 	if c.State != api.CacheInStep {
 		w = api.Why{Text: sentence(fmt.Sprintf("%s %s: %s", c.Name, cmp.Or(cacheStates[c.State], "is "+c.State), c.Why)), Next: c.Next}
-		w.MarksCommands = hasCommand(c.Why) && c.Pause == nil // the reason for a pause is a user's text
+		w.MarksCommands = hasCommand(c.Why)
 		if c.State == api.CacheBehind && c.CurrentAgeMs != nil {
 			w.SinceMs = max(1, *c.CurrentAgeMs)
 		}

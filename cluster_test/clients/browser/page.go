@@ -173,11 +173,12 @@ func (w *world) stuckRollout(t harness.T) {
 }
 
 func (w *world) commandsAndFilters(t harness.T) {
-	w.Must(t, "quiesce outbox pause --target cache --reason 'a new Redis'")
+	w.Must(t, "quiesce outbox pause --target cache --reason 'a new Redis, then `quiesce node rm n1`'")
 	w.open(t, "")
 	w.await(t, "only when the operator's reason")
+	resume := regexp.MustCompile(`quiesce outbox resume --target cache in [^;]*monospace`)
 	const commands = `[...document.querySelectorAll("#attention code")].map(c => c.textContent + " in " + getComputedStyle(c).fontFamily).join("; ")`
-	if got := must(t, w.tab, chromedp.Evaluate[string](commands)); !regexp.MustCompile(`quiesce outbox resume --target cache in [^;]*monospace`).MatchString(got) {
+	if got := must(t, w.tab, chromedp.Evaluate[string](commands)); !resume.MatchString(got) || strings.Contains(got, "node rm") {
 		t.Errorf("the commands on the page are: %s", got)
 	}
 	w.shoot(t, "commands")
