@@ -16,7 +16,6 @@ require (
 	github.com/labstack/echo/v5 v5.5.0
 	github.com/quiescehq/quiesce/client v0.0.0
 	github.com/quiescehq/quiesce/client/grpcquiesce v0.0.0
-	github.com/robfig/cron/v3 v3.0.1
 	github.com/zeromicro/go-zero v1.11.0
 	go.uber.org/fx v1.24.0
 	google.golang.org/grpc v1.86.0
@@ -71,6 +70,7 @@ require (
 	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/quic-go/qpack v0.6.0 // indirect
 	github.com/quic-go/quic-go v0.60.0 // indirect
+	github.com/robfig/cron/v3 v3.0.1 // indirect
 	github.com/spaolacci/murmur3 v1.1.0 // indirect
 	github.com/titanous/json5 v1.0.0 // indirect
 	github.com/twitchyliquid64/golang-asm v0.15.1 // indirect
