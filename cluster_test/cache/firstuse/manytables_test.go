@@ -147,7 +147,9 @@ func TestManyTables_ShareOneScanOfALargeRedis(t *testing.T) {
 
 	// Nobody answers the question, so the command ends after its plan.
 	printed, _ := shell.Try(t, "quiesce --timeout 1m apply -f caches.yaml --show-rows </dev/null")
-	if strings.Count(printed, "so this cache owns them") != tables-1 || !strings.Contains(printed, "Redis has keys such as t3:* already") {
+
+	// The example is the key if the plan's short scan happens to meet it, and otherwise the pattern.
+	if strings.Count(printed, "so this cache owns them") != tables-1 || !strings.Contains(printed, "Redis has keys such as t3:") {
 		t.Errorf("want all caches but t3 to own their keys:\n%s", printed)
 	}
 
