@@ -90,6 +90,7 @@ func (b *Baseline) add(name string, route *Route, addCounts func(*usual)) {
 }
 
 func (u *usual) inherit(stopped Series) {
+	stopped = stopped.withoutBursts()
 	excess := stopped.total().rate() - u.serving.between(stopped.first(), stopped.Last).rate()
 	requests, _ := stopped.perSecond(stopped.first(), stopped.Last)
 	u.inheritedErrors = max(u.inheritedErrors, excess*max(1, requests))
@@ -117,14 +118,15 @@ func (u *usual) perSecond(second int64) (requests, errors float64) {
 // rateAt returns the share of errors that the former release explains in some second, for an instance with so many requests a second.
 // It returns false if nothing can be said, because the former release answers nothing itself.
 func (u *usual) rateAt(second int64, ownRequests float64) (rate float64, isComparable bool) {
-	since := func(seconds int64) Count { return u.between(second-seconds, second+skewSeconds) }
-	present := since(skewSeconds)
+	present := u.between(second-skewSeconds, second+skewSeconds)
 	if present.Requests == 0 && u.mayHang {
 		return 0, false
 	}
 
 	// When a shared server fails, the former release has more errors than usual too. The present second shows that soonest, and the
 	// recent ones show it for few requests.
+	calm := usual{serving: u.serving.since(second - usualSeconds).withoutBursts(), predecessor: u.predecessor}
+	since := func(seconds int64) Count { return calm.between(second-seconds, second+skewSeconds) }
 	last := u.predecessor.since(u.predecessor.Last - recentSeconds).total()
 	rate = max(last.rate(), present.rate(), since(recentSeconds).rate(), since(usualSeconds).likelyRate())
 	return rate + u.inheritedErrors/max(1, ownRequests), true

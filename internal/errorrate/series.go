@@ -1,8 +1,9 @@
 package errorrate
 
 import (
-	"github.com/quiescehq/quiesce/client/api"
 	"slices"
+
+	"github.com/quiescehq/quiesce/client/api"
 )
 
 // Series has the counts of consecutive seconds. The zero Series has none.
@@ -86,4 +87,31 @@ func (s *Series) addAll(other Series) {
 	for i, c := range other.Counts {
 		s.Counts[at+int64(i)] = s.Counts[at+int64(i)].plus(c)
 	}
+}
+
+// withoutBursts takes the errors out of seconds that fail far more than the others, unless there are many of them. A release that fails
+// in rare bursts gets no verdict, so such bursts of the former one excuse no errors that last.
+func (s Series) withoutBursts() Series {
+	const (
+		requestsMin = 20 // fewer may fail by chance
+		excessMin   = 0.2
+		rarity      = 5
+	)
+	limit := s.total().rate() + excessMin
+	isBurst := func(c Count) bool { return c.Requests >= requestsMin && c.rate() > limit }
+	if !slices.ContainsFunc(s.Counts, isBurst) {
+		return s
+	}
+
+	calm, bursts := Series{Last: s.Last, Counts: slices.Clone(s.Counts)}, 0
+	for i, c := range calm.Counts {
+		if isBurst(c) {
+			calm.Counts[i].Errors = 0
+			bursts++
+		}
+	}
+	if bursts*rarity > len(s.Counts) {
+		return s
+	}
+	return calm
 }

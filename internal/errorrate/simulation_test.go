@@ -225,7 +225,7 @@ func TestJudge_StopsABadReleaseAtTheFirstInstance(t *testing.T) {
 		wantFirst float64 // 0 if the figure is only reported
 	}{
 		{bad(10, 1, 0, 1, 600), 0.99}, {bad(10, 1, 0, 1.0/3, 600), 0.9}, {bad(10, 50, 0, 1.0/3, 600), 0.9}, {bad(1000, 1, 0, 0.1, 600), 0.9},
-		{bad(10, 1, 0.03, 1.0/3, 600), 0}, {bad(10, 10, 0, 0.1, 600), 0}, {bad(1, 1, 0, 1, 600), 0}, {bad(10, 1, 0, 1.0/3, 60), 0}, {bad(1000, 1, 0, 0.1, 60), 0},
+		{bad(10, 1, 0.03, 1.0/3, 600), 0}, {bad(10, 10, 0, 0.1, 600), 0}, {bad(1, 1, 0, 1, 600), 0}, {bad(10, 1, 0, 1.0/3, 60), 0}, {bad(1000, 1, 0, 0.1, 60), 0.5},
 	} {
 		var byReach [instances + 1]int
 		tries := 10 * *rollouts
