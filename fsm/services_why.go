@@ -43,7 +43,8 @@ func (s *services) WhyInstance(v Instance) Why {
 		return Why{Text: name + " has started and is not ready yet.", Since: now, Next: "Look at its log: it is ready when it says so itself."}
 	case InstanceReady:
 		if s.awaitsSignOfLife(v) {
-			return Why{Text: name + " has sent no keepalive since its min-ready time ended.", Since: v.AvailableAt, Next: "Check that its process is running."}
+			return Why{Text: name + " has been ready for long enough, and becomes available with its next keepalive.", Since: v.AvailableAt,
+				Next: "If this lasts for more than a few seconds, check that its process is running."}
 		}
 		if v.AvailableAt != 0 {
 			return Why{Text: name + " is ready, and waits for its service's min-ready time.", Since: now, Ends: v.AvailableAt}

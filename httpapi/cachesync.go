@@ -211,7 +211,7 @@ func differs(keys []api.CachedKey) bool {
 
 type timelineQuery struct {
 	Mapping string `query:"mapping" required:"true" maxLength:"63"`
-	PK      string `query:"pk" required:"true" maxLength:"8192" doc:"A JSON array, in the order of the mapping's key columns"`
+	PK      string `query:"pk" required:"true" maxLength:"8192" doc:"A JSON array, in the order of the cache's key columns"`
 }
 
 func (s *Server) keyTimeline(ctx context.Context, in *timelineQuery) (*answer[api.KeyTimeline], error) {

@@ -85,7 +85,7 @@ func (r *run) follow(record fsm.Mapping) {
 	compiled, err := r.parts.compile(record)
 	if err != nil {
 		l.blocked = BlockedMappingBroken
-		r.logger.Error("a mapping cannot be used; its events stay pending", "mapping", record.Name, "revision", record.Revision, "error", err)
+		r.logger.Error("a cache cannot be used; its events stay pending", "mapping", record.Name, "revision", record.Revision, "error", err)
 		return
 	}
 	if record.Changed != "" && compiled.InvalidatesOthersFields() {
@@ -110,7 +110,7 @@ func (r *run) follow(record fsm.Mapping) {
 		l.rule = next
 		return
 	}
-	r.logger.Warn("mapping is blocked on this node", "mapping", record.Name, "reason", l.blocked)
+	r.logger.Warn("cache is blocked on this node", "mapping", record.Name, "reason", l.blocked)
 }
 
 // room returns how many rows the next batch may have. If it is 0, wait is the time until that changes.

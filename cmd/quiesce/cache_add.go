@@ -45,11 +45,11 @@ func (c *cli) cacheAdd() *cobra.Command {
 	var asked cacheAsked
 	cmd := &cobra.Command{
 		Use:   "add NAME",
-		Short: "Cache a table: create the mapping, follow its changes, and backfill the cache",
+		Short: "Cache a table: follow its changes, and copy its rows to Redis",
 		Long: `Copy a MySQL table to Redis, and keep it in sync. Before it changes anything, the command checks the privileges,
 the free memory of Redis, and the keys that are already there. Then it takes three steps:
 
-  1. It creates the mapping NAME, which turns each row into one Redis key, and schedules a daily reconciliation.
+  1. It creates the cache NAME, which turns each row into one Redis key, and schedules a daily reconciliation.
   2. It sets up change data capture: from the binary log if the source has an account for that, otherwise by triggers.
   3. It waits while the leader copies the existing rows to Redis. This backfill continues if you interrupt the command.
 
@@ -192,7 +192,7 @@ func (a *addition) run(ctx context.Context, name string) error {
 		return nil
 	}
 	if a.asked.noRefill && !a.asked.takeOver && !a.asked.confirmKeyForm && a.isComplete(ctx) {
-		a.step("mapping", "%s is unchanged and was filled before; quiesce cache status %[1]s says whether it is in step", a.name)
+		a.step("cache", "%s is unchanged and was filled before; quiesce cache status %[1]s says whether it is in step", a.name)
 		return nil
 	}
 
@@ -451,7 +451,7 @@ func (a *addition) describe() {
 		a.describeAdoption()
 	} else {
 		key := summary{Key: a.spec.Key, Keys: a.spec.Keys}.key()
-		a.step("mapping", "each row of %s in %s becomes a key %s in %s", a.spec.TableName(), strings.Join(a.spec.AllSources(), ", "), key, a.spec.Target)
+		a.step("cache", "each row of %s in %s becomes a key %s in %s", a.spec.TableName(), strings.Join(a.spec.AllSources(), ", "), key, a.spec.Target)
 	}
 	for _, note := range a.plan.Notes {
 		a.step(note.Topic, "%s", note.Text)

@@ -204,7 +204,7 @@ func (a *addition) describeAdoption() {
 	if len(a.spec.Prefixes) > 0 {
 		removed = append(removed, "all keys that begin with "+strings.Join(a.spec.Prefixes, " or "))
 	}
-	a.step("mapping", "when a row of %s in %s changes, %s are removed from %s",
+	a.step("cache", "when a row of %s in %s changes, %s are removed from %s",
 		a.spec.TableName(), strings.Join(a.spec.AllSources(), ", "), strings.Join(removed, " and "), a.spec.Target)
 	if after := a.spec.RepeatAfter(); after > 0 {
 		a.step("repeats", "they are removed again 0.5s and %v after the transactions that were open at the change have ended", after)

@@ -214,7 +214,7 @@ func (a *addition) rowsLeftOut(fill api.Reconciliation) error {
 	a.step("rows", "%s of %s are in the cache", thousands(counts.Equal+counts.Differences+counts.InFlight), thousands(counts.Rows))
 	writeNotComparable(a.out, fill.NotComparable)
 	return advise(fmt.Errorf("%s of %s cannot be cached, for the reasons above", thousands(counts.NotComparable), text.Count(counts.Rows, "row")),
-		"the other rows are kept up to date; correct those rows or the mapping, and run the command again")
+		"the other rows are kept up to date; correct those rows or the settings of the cache, and run the command again")
 }
 
 // findLastOver notes which reconciliations have ended before this run changes anything, and the term of the leader.

@@ -84,7 +84,7 @@ func (c *cli) parseRedisKey(ctx context.Context, spec mapping.Spec, key string) 
 func (c *cli) keyCheck() *cobra.Command {
 	var fix, approve bool
 	cmd := &cobra.Command{
-		Use:   "check MAPPING KEY",
+		Use:   "check CACHE KEY",
 		Short: "Compare a row with its cache keys",
 		Long: `Compare a row with its cache keys. The command shows the row in MySQL, the expected and the actual value of each
 key, and any change that has not been delivered yet.
@@ -179,7 +179,7 @@ func ttlText(ms int64) string {
 
 func (c *cli) keyTimeline() *cobra.Command {
 	return &cobra.Command{
-		Use:   "timeline MAPPING KEY",
+		Use:   "timeline CACHE KEY",
 		Short: "Show the last deliveries of a row",
 		Args:  takes(cobra.ExactArgs(2)),
 		RunE:  func(cmd *cobra.Command, args []string) error { return c.showTimeline(cmd, args[0], args[1]) },

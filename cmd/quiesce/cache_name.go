@@ -36,7 +36,7 @@ func (c *cli) declaredSpec(ctx context.Context, name string) (*mapping.Spec, err
 	}
 	var spec mapping.Spec
 	if err := json.Unmarshal(m.Spec, &spec); err != nil {
-		return nil, fmt.Errorf("mapping %s: %w", name, err)
+		return nil, fmt.Errorf("cache %s: %w", name, err)
 	}
 	return &spec, nil
 }

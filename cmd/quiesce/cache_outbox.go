@@ -46,7 +46,7 @@ func writeStats(w io.Writer, s api.OutboxStats) {
 	}
 	if len(s.Mappings) > 0 {
 		fmt.Fprintln(w)
-		t := &table{head: []string{"MAPPING", "PENDING", "LAG", "DEAD", "DELIVERED", "SUPERSEDED", "FAILED", "CACHE", "REMARKS"}}
+		t := &table{head: []string{"CACHE", "PENDING", "LAG", "DEAD", "DELIVERED", "SUPERSEDED", "FAILED", "STATE", "REMARKS"}}
 		for _, m := range s.Mappings {
 			t.add(m.Mapping, fmt.Sprint(m.Pending), span(m.LagMs), deadText(m), number(m.Delivered), number(m.Superseded), number(m.Failed), cacheText(m.Cache), mappingRemarks(m))
 		}
@@ -146,7 +146,7 @@ func scopeName(s api.OutboxScope) string {
 	case s.All:
 		return "the whole outbox"
 	case s.Mapping != "":
-		return "mapping " + s.Mapping
+		return "cache " + s.Mapping
 	case s.Target != "":
 		return "target " + s.Target
 	}
@@ -165,12 +165,12 @@ func (c *cli) outboxLs() *cobra.Command {
 	cmd := ls(c, listing{use: "ls [--mapping NAME]", short: "List pending events", path: "/v1/outbox/events", query: func([]string) url.Values { return filter("mapping", mapping) }},
 		func(l *api.Events) (*api.Page, *[]api.Event) { return &l.Page, &l.Events },
 		func(w io.Writer, events []api.Event) { eventTable(events).write(w) })
-	cmd.Flags().StringVar(&mapping, "mapping", "", "show only the entries of this mapping")
+	cmd.Flags().StringVar(&mapping, "mapping", "", "show only the entries of this cache")
 	return cmd
 }
 
 func eventTable(events []api.Event) *table {
-	t := &table{head: []string{"MAPPING", "KEY", "STATE", "AGE", "TRIES", "NEXT IN", "LAST FAILURE"}}
+	t := &table{head: []string{"CACHE", "KEY", "STATE", "AGE", "TRIES", "NEXT IN", "LAST FAILURE"}}
 	for _, e := range events {
 		state := e.State
 		if e.Blocked != "" {
@@ -237,13 +237,13 @@ func (c *cli) deadLs() *cobra.Command {
 	cmd := ls(c, listing{use: "ls [--mapping NAME]", short: "List dead letters", path: "/v1/outbox/dead", query: func([]string) url.Values { return filter("mapping", mapping) }},
 		func(l *api.DeadLetters) (*api.Page, *[]api.DeadLetter) { return &l.Page, &l.Dead },
 		func(w io.Writer, dead []api.DeadLetter) {
-			t := &table{head: []string{"MAPPING", "KEY", "DEAD FOR", "TRIES", "FAILURE"}}
+			t := &table{head: []string{"CACHE", "KEY", "DEAD FOR", "TRIES", "FAILURE"}}
 			for _, d := range dead {
 				t.add(d.Mapping, keyText(d.PK), span(d.AgeMs), fmt.Sprint(d.Attempts), failureText(d.Failure, d.Detail))
 			}
 			t.write(w)
 		})
-	cmd.Flags().StringVar(&mapping, "mapping", "", "show only the entries of this mapping")
+	cmd.Flags().StringVar(&mapping, "mapping", "", "show only the entries of this cache")
 	return cmd
 }
 
@@ -290,7 +290,7 @@ func (c *cli) deadAct(verb, short, done string) (*cobra.Command, *api.ReplayDead
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&ask.Filter.All, "all", false, "select all dead letters")
-	flags.StringVar(&ask.Filter.Mapping, "mapping", "", "select the dead letters of this mapping")
+	flags.StringVar(&ask.Filter.Mapping, "mapping", "", "select the dead letters of this cache")
 	flags.StringVar(&ask.Filter.Failure, "failure", "", "select only dead letters with this class of failure")
 	flags.StringVar(&key, "key", "", "select only the dead letter of this row; needs --mapping")
 	flags.BoolVar(&ask.DryRun, "dry-run", false, "only count them")

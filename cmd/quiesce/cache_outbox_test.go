@@ -41,7 +41,7 @@ func TestOutbox_CommandsAreThoseOfTheAPI(t *testing.T) {
 		{"mapping check other -f " + file, 0, "it can be declared"},
 		{"mapping check other", 1, "mapping_not_found"},
 		{"outbox stats", 0, "0 pending, 0 prepared, 0 dead"},
-		{"outbox pause --mapping orders --reason lunch", 0, "mapping orders is paused"},
+		{"outbox pause --mapping orders --reason lunch", 0, "cache orders is paused"},
 		{"outbox pause", exitUsage, "exactly one"},
 		{"outbox pause --all --target cache", exitUsage, "exactly one"},
 		{"outbox stats", 0, "mapping orders, because lunch"},
@@ -57,7 +57,7 @@ func TestOutbox_CommandsAreThoseOfTheAPI(t *testing.T) {
 		{"outbox dead discard --all", 0, "0 of 0 dead letters discarded"},
 		{"key timeline orders [42]", 0, "no deliveries of this row"},
 		{"key check orders 42", exitUnavailable, "source"}, // this cluster has no MySQL
-		{"key check orders", exitUsage, "expected: quiesce key check MAPPING KEY"},
+		{"key check orders", exitUsage, "expected: quiesce key check CACHE KEY"},
 		{"mapping rm orders", 0, "orders is removed"},
 		{"mapping rm orders", 1, "mapping_not_found"},
 	} {

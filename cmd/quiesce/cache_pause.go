@@ -14,8 +14,8 @@ import (
 // scopeFlags adds the flags that select what a pause applies to. The cluster requires exactly one of them.
 func scopeFlags(cmd *cobra.Command, s *api.OutboxScope) {
 	flags := cmd.Flags()
-	flags.BoolVar(&s.All, "all", false, "all deliveries; this pause is separate from those of mappings, targets and sources")
-	flags.StringVar(&s.Mapping, "mapping", "", "deliveries of this mapping")
+	flags.BoolVar(&s.All, "all", false, "all deliveries; this pause is separate from those of caches, targets and sources")
+	flags.StringVar(&s.Mapping, "mapping", "", "deliveries of this cache")
 	flags.StringVar(&s.Target, "target", "", "deliveries to this target")
 	flags.StringVar(&s.Source, "source", "", "change capture from this source; its changes wait in MySQL")
 }

@@ -108,9 +108,9 @@ func (c *cli) reconcileRun() *cobra.Command {
 	var f reconciliationFlags
 	var noWait, asJSON bool
 	cmd := &cobra.Command{
-		Use:   "run MAPPING",
-		Short: "Compare a mapping's table with its cache",
-		Long: `Compare a mapping's table with its cache, row by row, while both are in use. Without --repair or --mode nothing
+		Use:   "run CACHE",
+		Short: "Compare a cache with its table",
+		Long: `Compare a cache with its table, row by row, while both are in use. Without --repair or --mode nothing
 is changed.
 
 The reconciliation runs in the cluster. Ctrl-C ends only this command.
@@ -237,7 +237,7 @@ func (c *cli) approveAll(ctx context.Context, approve func(ctx context.Context, 
 func (c *cli) reconcileLs() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use:   "ls [MAPPING]",
+		Use:   "ls [CACHE]",
 		Short: "List reconciliations, and whether differences increase",
 		Args:  takes(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -265,7 +265,7 @@ func (c *cli) reconcileLs() *cobra.Command {
 }
 
 func reconciliationTable(reconciliations []api.Reconciliation) *table {
-	t := &table{head: []string{"RECONCILIATION", "MAPPING", "MODE", "OF", "STATE", "ROWS", "DIFFERENCES", "TREND",
+	t := &table{head: []string{"RECONCILIATION", "CACHE", "MODE", "OF", "STATE", "ROWS", "DIFFERENCES", "TREND",
 		"IN FLIGHT", "REPAIRED", "AGE", "WHY"}}
 	before := map[string]api.Reconciliation{}
 	for _, p := range reconciliations {
@@ -402,7 +402,7 @@ func (c *cli) scheduleLs() *cobra.Command {
 	return ls(c, listing{short: "List schedules", path: "/v1/schedules"},
 		func(l *api.Schedules) (*api.Page, *[]api.Schedule) { return &l.Page, &l.Schedules },
 		func(w io.Writer, schedules []api.Schedule) {
-			t := &table{head: []string{"MAPPING", "CRON", "ZONE", "WINDOW", "MODE", "NEXT", "LAST RECONCILIATION",
+			t := &table{head: []string{"CACHE", "CRON", "ZONE", "WINDOW", "MODE", "NEXT", "LAST RECONCILIATION",
 				"SKIPPED"}}
 			for _, s := range schedules {
 				next := "never"
@@ -438,8 +438,8 @@ func numberIf(n uint64) string {
 
 func (c *cli) scheduleShow() *cobra.Command {
 	return &cobra.Command{
-		Use:   "show MAPPING",
-		Short: "Show the schedule of a mapping, and when it runs next",
+		Use:   "show CACHE",
+		Short: "Show the schedule of a cache, and when it runs next",
 		Args:  takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var s api.Schedule
@@ -453,7 +453,7 @@ func (c *cli) scheduleShow() *cobra.Command {
 
 func writeSchedule(w io.Writer, s api.Schedule) {
 	about := &table{}
-	about.add("mapping", s.Mapping)
+	about.add("cache", s.Mapping)
 	about.add("cron", s.Cron+" "+orUTC(s.Zone))
 	about.add("window", windowText(s.Window))
 	about.add("mode", words(s.Mode))
@@ -477,8 +477,8 @@ func (c *cli) scheduleSet() *cobra.Command {
 	var cron, zone, window string
 	var jitter time.Duration
 	cmd := &cobra.Command{
-		Use:   "set MAPPING --cron '30 2 * * *'",
-		Short: "Create or replace the schedule of a mapping",
+		Use:   "set CACHE --cron '30 2 * * *'",
+		Short: "Create or replace the schedule of a cache",
 		Example: `  quiesce reconciliation schedule set orders --cron '30 2 * * *' --zone Europe/Berlin
   quiesce reconciliation schedule set orders --cron @hourly --sample 0.01 --jitter 5m
   quiesce reconciliation schedule set orders --cron '0 * * * *' --window 22:00-06:00 --repair`,
@@ -515,13 +515,13 @@ func (c *cli) scheduleSet() *cobra.Command {
 	flags.StringVar(&zone, "zone", "", "time zone of the expression and the window, such as Europe/Berlin (default UTC)")
 	flags.StringVar(&window, "window", "",
 		"time of day when reconciliations may run, such as 22:00-06:00; outside of it they pause")
-	flags.DurationVar(&jitter, "jitter", 0, "start up to this much later, so that not all mappings start at once")
+	flags.DurationVar(&jitter, "jitter", 0, "start up to this much later, so that not all caches start at once")
 	return cmd
 }
 
 func (c *cli) scheduleRm() *cobra.Command {
 	return &cobra.Command{
-		Use:   "rm MAPPING",
+		Use:   "rm CACHE",
 		Short: "Remove a schedule; a running reconciliation continues",
 		Args:  takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -94,7 +94,7 @@ func TestReconcile_ExitCodeTellsHowAReconciliationEnded(t *testing.T) {
 		"clean":                {api.Reconciliation{State: api.ReconciliationDone, Mode: api.ReconciliationDryRun, Counts: api.ReconciliationCounts{Rows: 10, Equal: 10}}, 0, "all rows"},
 		"absent":               {done(api.ReconciliationCounts{Rows: 3, NotCached: 3}), exitNothing, "nothing was compared: the cache has none of the 3 keys"},
 		"empty":                {done(api.ReconciliationCounts{}), exitNothing, "nothing was compared: the table has no rows"},
-		"left out":             {done(api.ReconciliationCounts{LeftOut: 4}), exitNothing, "the mapping leaves out all 4 rows"},
+		"left out":             {done(api.ReconciliationCounts{LeftOut: 4}), exitNothing, "the cache leaves out all 4 rows"},
 		"unread":               {done(api.ReconciliationCounts{Rows: 3, NotComparable: 3}), exitNothing, "none of the 3 rows can be compared"},
 		"partly":               {done(api.ReconciliationCounts{Rows: 3, Equal: 2, NotComparable: 1}), exitDivergent, "1 row could not be compared"},
 		"in flight":            {done(api.ReconciliationCounts{Rows: 3, Equal: 2, InFlight: 1}), exitNotInTime, "compare again"},

@@ -258,9 +258,9 @@ func writeReconciliation(w io.Writer, p api.Reconciliation) {
 		about.add("reconciliation", number(p.ID))
 	}
 	if p.Revision > 0 {
-		about.add("mapping", fmt.Sprintf("%s, revision %d", p.Mapping, p.Revision))
+		about.add("cache", fmt.Sprintf("%s, revision %d", p.Mapping, p.Revision))
 	} else {
-		about.add("mapping", p.Mapping)
+		about.add("cache", p.Mapping)
 	}
 	about.add("mode", words(p.Mode))
 	about.add("looks at", scopeOfReconciliation(p))
@@ -277,7 +277,7 @@ func writeReconciliation(w io.Writer, p api.Reconciliation) {
 		rows += fmt.Sprintf(" of about %s, %.1f%%", thousands(p.Estimate), p.Percent)
 	}
 	if p.Counts.LeftOut > 0 {
-		rows += fmt.Sprintf(", and %s that the mapping leaves out", thousands(p.Counts.LeftOut))
+		rows += fmt.Sprintf(", and %s that the cache leaves out", thousands(p.Counts.LeftOut))
 	}
 	about.add("rows", rows)
 	equal := thousands(p.Counts.Equal)
@@ -576,7 +576,7 @@ func whyNothing(c api.ReconciliationCounts, cache string) string {
 	case c.InFlight > 0:
 		return allRows(c.Rows) + " changed meanwhile"
 	case c.LeftOut > 0:
-		return "the mapping leaves out " + allRows(c.LeftOut)
+		return "the cache leaves out " + allRows(c.LeftOut)
 	}
 	return "the table has no rows"
 }

@@ -17,7 +17,7 @@ func (c *cli) cacheRepair() *cobra.Command {
 	var ask api.RepairCache
 	var noWait, yes bool
 	cmd := &cobra.Command{
-		Use:   "repair MAPPING",
+		Use:   "repair CACHE",
 		Short: "Compare a cache with its table, and repair what differs",
 		Long: `Compare a cache with its table, and rewrite the keys that differ. In an adopted cache, it invalidates the keys of all
 rows instead, unless a comparison shows that they are correct. It says so first, and asks if both its input and its output

@@ -23,7 +23,7 @@ import (
 func (c *cli) cacheStatus() *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
-		Use:     "status [MAPPING]",
+		Use:     "status [CACHE]",
 		Aliases: []string{"ls", "list"},
 		Short:   "Show whether each cache is in sync with its table, and how fresh it is",
 		Long: `Show whether each cache is in sync with its table. The state "in step" means that it is. For any other state, the
@@ -69,8 +69,8 @@ time, no slow reader can still store an old version of it.`,
 
 func (c *cli) cacheShow() *cobra.Command {
 	return &cobra.Command{
-		Use:   "show MAPPING",
-		Short: "Show the state of a cache, and its mapping",
+		Use:   "show CACHE",
+		Short: "Show the state of a cache, and its settings",
 		Args:  takes(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var got struct {
@@ -268,7 +268,7 @@ func comparisonText(cache api.Cache) string {
 func (c *cli) cacheWait() *cobra.Command {
 	var within time.Duration
 	cmd := &cobra.Command{
-		Use:     "wait [MAPPING]",
+		Use:     "wait [CACHE]",
 		Short:   "Wait until Redis has every change that has been committed so far",
 		Example: "  mysql shop < migration.sql && quiesce cache wait orders --within 10m\n  quiesce cache wait    # for all caches",
 		Args:    takes(cobra.MaximumNArgs(1)),

@@ -190,7 +190,7 @@ type triggersAsked struct {
 func (c *cli) sourceTriggers() *cobra.Command {
 	var asked triggersAsked
 	cmd := &cobra.Command{
-		Use:   "triggers MAPPING",
+		Use:   "triggers CACHE",
 		Short: "Print, create or remove the triggers that report changes of a table",
 		Long: `Print, create or remove the triggers that report changes of a mapping's table. They also report manual
 statements, and changes by programs that do not use Quiesce.
@@ -225,7 +225,7 @@ processes.`,
 	flags.BoolVar(&asked.drop, "drop", false, "remove the triggers")
 	flags.BoolVar(&asked.tables, "tables", false, "with --drop: remove the outbox tables too")
 	flags.BoolVar(&asked.everyUpdate, "every-update", false,
-		"report every UPDATE, not only changes of columns in the mapping")
+		"report every UPDATE, not only changes of columns in the cache")
 	return cmd
 }
 
@@ -244,7 +244,7 @@ func (c *cli) doTriggers(ctx context.Context, name string, asked triggersAsked) 
 		return err
 	}
 	if err := json.Unmarshal(found.Spec, &spec); err != nil {
-		return fmt.Errorf("mapping %s: %w", name, err)
+		return fmt.Errorf("cache %s: %w", name, err)
 	}
 	var source api.Server
 	if asked.apply {

@@ -55,7 +55,7 @@ func (c *cli) completeNames(cmd *cobra.Command) {
 	_, arguments, _ := strings.Cut(cmd.Use, " ")
 	switch first, _, _ := strings.Cut(arguments, " "); {
 	case cmd.ValidArgsFunction != nil, first == "FILE", strings.Contains(arguments, "COMMAND"): // the shell completes files
-	case strings.Trim(first, "[]") == "MAPPING":
+	case strings.Trim(first, "[]") == "CACHE":
 		cmd.ValidArgsFunction = c.offer("mapping")
 	case cmd.HasParent() && first != "" && first != "TICKET" && !strings.HasPrefix(first, "-"):
 		cmd.ValidArgsFunction = c.offer(cmd.Parent().Name())

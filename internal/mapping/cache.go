@@ -36,15 +36,15 @@ func (c *Cache) Compile(name string, revision uint64, spec, columns []byte) (*Ma
 	var readSpec Spec
 	err := json.Unmarshal(spec, &readSpec)
 	if err != nil {
-		return nil, fmt.Errorf("mapping %s: specification: %w", name, err)
+		return nil, fmt.Errorf("cache %s: specification: %w", name, err)
 	}
 	var readColumns []Column
 	if err := json.Unmarshal(columns, &readColumns); err != nil {
-		return nil, fmt.Errorf("mapping %s: columns: %w", name, err)
+		return nil, fmt.Errorf("cache %s: columns: %w", name, err)
 	}
 	m, err := Compile(readSpec, revision, readColumns)
 	if err != nil {
-		return nil, fmt.Errorf("mapping %s: %w", name, err)
+		return nil, fmt.Errorf("cache %s: %w", name, err)
 	}
 	if c.compiled == nil || len(c.compiled) >= cacheMax {
 		c.compiled = map[string]compiled{}

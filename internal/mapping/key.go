@@ -37,7 +37,7 @@ func (e *KeyError) Error() string {
 // 18446744073709551616 = 18446744073709551615.
 func (m *Mapping) Tuple(raw []json.RawMessage) ([]string, error) {
 	if len(raw) != len(m.keyColumns) {
-		return nil, &KeyError{Part: -1, Reason: fmt.Sprintf("has %d parts, and the mapping's key has %d: %s", len(raw), len(m.keyColumns), strings.Join(m.keyNames(), ", "))}
+		return nil, &KeyError{Part: -1, Reason: fmt.Sprintf("has %d parts, and the cache's key has %d: %s", len(raw), len(m.keyColumns), strings.Join(m.keyNames(), ", "))}
 	}
 	tuple := make([]string, len(raw))
 	for i := range m.keyColumns {
@@ -67,7 +67,7 @@ func (m *Mapping) Tuple(raw []json.RawMessage) ([]string, error) {
 // CheckTuple returns an error unless the tuple is in the canonical form of [Mapping.Tuple] and its keys may be written.
 func (m *Mapping) CheckTuple(tuple []string) error {
 	if len(tuple) != len(m.keyColumns) {
-		return &KeyError{Part: -1, Reason: fmt.Sprintf("has %d parts, and the mapping's key has %d: %s", len(tuple), len(m.keyColumns), strings.Join(m.keyNames(), ", "))}
+		return &KeyError{Part: -1, Reason: fmt.Sprintf("has %d parts, and the cache's key has %d: %s", len(tuple), len(m.keyColumns), strings.Join(m.keyNames(), ", "))}
 	}
 	for i := range m.keyColumns {
 		if tuple[i] == NoValue && m.partial && m.firstFit(tuple) >= 0 {

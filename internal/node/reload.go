@@ -131,7 +131,7 @@ func (n *Node) warnOfStranded(p *servers) {
 	})
 
 	if len(stranded) > 0 {
-		n.log.Warn("the configuration lacks the source or target of some mappings: their events wait while this node leads", "mappings", strings.Join(stranded, ", "))
+		n.log.Warn("the configuration lacks the source or target of some caches: their events wait while this node leads", "mappings", strings.Join(stranded, ", "))
 	}
 }
 

@@ -86,7 +86,7 @@ func (w *sourceWatch) look(ctx context.Context) {
 		return
 	}
 	if cause != "" {
-		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", explain.Cause(cause))
+		w.task.Logger.Warn("the source may have lost commits; its caches need reconciliation", "source", w.name, "reason", explain.Cause(cause))
 	}
 
 	w.captured = w.captured || captured
@@ -134,7 +134,7 @@ func (w *sourceWatch) doubtHistory(ctx context.Context) bool {
 	}
 
 	if len(needs) > 0 {
-		w.task.Logger.Warn("the source may have lost commits; its mappings need reconciliation", "source", w.name, "reason", explain.Cause(cause))
+		w.task.Logger.Warn("the source may have lost commits; its caches need reconciliation", "source", w.name, "reason", explain.Cause(cause))
 	}
 	return true
 }

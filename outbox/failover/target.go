@@ -181,7 +181,7 @@ func (w *targetWatch) repair(ctx context.Context, known fsm.Server, id rediscach
 		}
 		log.Warn("Redis has lost keys; its write-through caches need reconciliation")
 	default:
-		log.Warn("the target may have lost writes that are too old to replay; its mappings need reconciliation")
+		log.Warn("the target may have lost writes that are too old to replay; its caches need reconciliation")
 		return w.task.observe(ctx, known, describe(id), lost.why)
 	}
 	return w.task.observe(ctx, known, describe(id), "")

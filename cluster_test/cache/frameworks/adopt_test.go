@@ -228,7 +228,7 @@ func TestAdopt_ComparesReadableValuesAndSparesRightOnes(t *testing.T) {
 	w.wantKept("keyv:product:21", "p:21")
 
 	w.exec("ALTER TABLE shop.products DROP COLUMN name")
-	w.want("quiesce cache add products", 0, "columns: from id, name, version to id, version")
+	w.want("quiesce cache add products", 0, "columns: removes name")
 }
 
 func TestRepeats_WaitForTransactionsAndReplicasAcrossLeaders(t *testing.T) {

@@ -79,7 +79,7 @@ func TestAdopt_MemberThatDiffersIsReportedAndRepairedOnce(t *testing.T) {
 	w.awaitGone("product:7")
 
 	w.await("quiesce cache status products", 0, "--exclude version") // until then it reports the repair of that key
-	w.want("quiesce cache status products | grep '^ *quiesce ' | sh", 0, "from id, name, version to id, name")
+	w.want("quiesce cache status products | grep '^ *quiesce ' | sh", 0, "columns: removes version")
 	w.await("quiesce cache status products --check", 0, "leaves out link, version, slug, category_id")
 	w.wantKept(all[7:]...)
 }

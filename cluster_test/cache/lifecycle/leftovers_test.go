@@ -139,7 +139,7 @@ func TestCacheAdd_PutsAFurtherColumnWhereANewCacheHasIt(t *testing.T) {
 	s := newScene(t, newWorld(t, api.WayBinlog, 1), "orders")
 	s.create("")
 	s.quiesce("cache add @ --columns id,owner", 0)
-	s.quiesce("cache add @ --columns id,price,owner", 0, "columns: from id, owner to id, price, owner")
+	s.quiesce("cache add @ --columns id,price,owner", 0, "columns: adds price")
 }
 
 func TestCacheAdd_EndsAnExpiryThatHasJitter(t *testing.T) {

@@ -28,7 +28,7 @@ func TestParents_AreInTheValuesAndFollowTheirRows(t *testing.T) {
 	tier.Full(t)
 	s := blogScene(t)
 	s.quiesce("cache add @ --parent users:author_id --exclude author_id,editor_id,category_id", 0, "2 of 2",
-		"users.password_hash is left out, because it looks secret", "a change of one row of users may touch 1 key")
+		"users.password_hash is left out, because it looks secret", "a change of one row of users may touch the keys of 1 row")
 	s.holds("@", `{"id":1,"users":{"id":1,"name":"Ada","last_login":0}}`, "GET", "articles:1")
 	s.quiesce("cache add @ --parent author=users:author_id --parent users:editor_id --columns users.name", 0)
 	s.exec("UPDATE users SET name = 'Bob' WHERE id = 2")
@@ -75,7 +75,7 @@ func TestParents_WrongRequestsSayWhatToDo(t *testing.T) {
 	_, statement, _ := strings.Cut(out, "ALTER TABLE")
 	statement, _, _ = strings.Cut(statement, ";")
 	s.exec("ALTER TABLE" + statement)
-	s.quiesce("cache add @ --parent categories:category_id", 0, "may touch 2 keys")
+	s.quiesce("cache add @ --parent categories:category_id", 0, "may touch the keys of 2 rows")
 
 	s.quiesce("cache adopt @ --name pages --key 'a:{id}' --parent users:author_id", 0)
 	s.quiesce("cache adopt @ --name pages --key 'b:{id}' --parent categories:category_id --parent users", 0,
@@ -137,7 +137,7 @@ func TestParents_BarrierAndStatusKnowOfManyChildren(t *testing.T) {
 		rows = append(rows, fmt.Sprintf("(%d, 1)", id))
 	}
 	s.exec("INSERT INTO @ (id, author_id) VALUES " + strings.Join(rows, ","))
-	s.quiesce("cache add @ --parent users:author_id --columns id,users.name", 0, "may touch 5,999 keys")
+	s.quiesce("cache add @ --parent users:author_id --columns id,users.name", 0, "may touch the keys of 5,999 rows")
 	for _, name := range []string{"Ann", "Amy", "Aya"} {
 		s.exec("UPDATE users SET name = '" + name + "' WHERE id = 1")
 		s.passBarrier()

@@ -73,7 +73,7 @@ func TestCacheAdd_SaysWhatItChangesAndKeepsTheRest(t *testing.T) {
 	s.quiesce("cache add @ --ttl 1h", 0)
 	s.quiesce("cache rm @ --keys", 1, "--owns-prefix", "nothing was changed")
 	s.quiesce("cache add @ --columns '*' --exclude owner --key '@:{id}' --ttl 0", 0,
-		"columns: from id, price to id, price, note", "key: from p:{id} to @:{id}", "ttl_ms: from 3600000 to none", "the former keys p:{id} stay")
+		"columns: adds note", "key: from p:{id} to @:{id}", "ttl_ms: from 3600000 to none", "the former keys p:{id} stay")
 	if outcome := s.judge(lostData); outcome != healed {
 		t.Errorf("it is %s", outcome)
 	}

@@ -315,7 +315,7 @@ func (r *run) stopApp() string {
 // Log messages of a leader about a target that was restarted or replaced.
 const (
 	saidAgain = "the target may have lost writes; they are repeated"
-	saidNeed  = "the target may have lost writes that are too old to replay; its mappings need reconciliation"
+	saidNeed  = "the target may have lost writes that are too old to replay; its caches need reconciliation"
 	saidNone  = "the target was replaced or restarted, and lost no writes"
 )
 

@@ -212,7 +212,7 @@ func addChildIndex(m *mapping.Mapping, l *mapping.List) string {
 	return "ALTER TABLE " + qualified(m.Spec().TableName()) + " ADD INDEX (" + strings.Join(quotedNames(l.Referring), ", ") + ")"
 }
 
-// inspectParents refuses a parent or children that the server would find only by reading a whole table. It notes how many keys the
+// inspectParents refuses a parent or children that the server would find only by reading a whole table. It notes how many rows the
 // change of one parent may touch.
 func (s *Source) inspectParents(ctx context.Context, m *mapping.Mapping, found *Inspection) error {
 	if len(m.Parents()) == 0 {
@@ -248,12 +248,12 @@ func (s *Source) inspectChildren(ctx context.Context, m *mapping.Mapping, l *map
 	if err := s.one(ctx, countChildren(m, l, h), &children); err != nil {
 		return s.wrap(ctx, err)
 	}
-	keys := text.Count(children*uint64(m.KeyCount()), "key")
+	rows := text.Count(children, "row")
 	if children == childrenCountedMax {
-		keys = "more than " + keys
+		rows = "more than " + rows
 	}
-	found.add(LevelNote, spec.Field, "a change of one row of %s may touch %s, judging by the parents of the first and the last %s rows",
-		spec.Table, keys, text.Thousands(childrenSampleRows))
+	found.add(LevelNote, spec.Field, "a change of one row of %s may touch the keys of %s of %s, judging by a sample", spec.Table, rows, m.Spec().Table)
+
 	if children > childrenSortedMax && h.force(m.Spec().Table, func(x index) bool { return x.ordersChildren(m, l) }) == "" {
 		found.add(LevelWarning, spec.Field, "the server has to sort all children of a parent for each page of them; this index saves that: %s", addChildIndex(m, l))
 	}

@@ -249,13 +249,13 @@ func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now
 	now = c.record(record.Name)
 	switch {
 	case now.Changed != "" && now.Changed != record.Changed:
-		c.logger.Warn("a mapping does not match its table any more, so it writes no values", "mapping", record.Name, "reason", explain.Cause(now.Changed))
+		c.logger.Warn("a cache does not match its table any more, so it writes no values", "mapping", record.Name, "reason", explain.Cause(now.Changed))
 	case now.Inactive != "" && now.Inactive != record.Inactive:
 		c.logger.Warn("some keys of an adopted cache may no longer be invalidated", "mapping", record.Name, "reason", explain.Inactive(now))
 	case record.Changed != "" && now.Changed == "":
-		c.logger.Info("a mapping matches its table again", "mapping", record.Name)
+		c.logger.Info("a cache matches its table again", "mapping", record.Name)
 	case now.Index != record.Index:
-		c.logger.Info("a mapped table has changed; the mapping still works", "mapping", record.Name, "needs_reconciliation", explain.Cause(found.Need))
+		c.logger.Info("a cached table has changed; the cache still works", "mapping", record.Name, "needs_reconciliation", explain.Cause(found.Need))
 	}
 	return now, present, nil
 }

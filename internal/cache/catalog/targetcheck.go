@@ -142,7 +142,7 @@ func (c *TargetChecks) note(name string, found map[string]string) {
 		case is != "" && is != was:
 			c.log.Warn("the settings of a Redis target do not suit its caches", "target", name, "finding", finding, "reason", is)
 		case is == "" && was != "":
-			c.log.Info("a target has what its mappings need again", "target", name, "finding", finding)
+			c.log.Info("a target has what its caches need again", "target", name, "finding", finding)
 		}
 	}
 }

@@ -341,9 +341,9 @@ func (c *TableChecks) keptOutbox(source, former, present string) bool {
 // reconciliation when they are lost, and again when they are back.
 func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before sighting, way observe.Way, found origin) error {
 	if way.Fault != "" && way.Fault != before.Fault {
-		c.logger.Warn("changes of a mapping's table are missed", "mapping", record.Name, "reason", way.Fault, "next", way.Next)
+		c.logger.Warn("changes of a cache's table are missed", "mapping", record.Name, "reason", way.Fault, "next", way.Next)
 	} else if way.Doubt != "" && way.Doubt != before.Doubt {
-		c.logger.Info("missed changes of a mapping's table would go unnoticed", "mapping", record.Name, "reason", way.Doubt, "next", way.Next)
+		c.logger.Info("missed changes of a cache's table would go unnoticed", "mapping", record.Name, "reason", way.Doubt, "next", way.Next)
 	}
 
 	was := parseOrigin(record.Origin)
@@ -365,7 +365,7 @@ func (c *TableChecks) conclude(ctx context.Context, record fsm.Mapping, before s
 	case found.misses():
 		command.Need = fsm.CauseDescribed.With(way.Fault)
 	case was.misses():
-		c.logger.Info("the triggers of a mapping are complete again", "mapping", record.Name)
+		c.logger.Info("the triggers of a cache are complete again", "mapping", record.Name)
 		command.Need = fsm.CauseWrongTriggers.Cause()
 	case differs(was.triggers, found.triggers):
 		command.Need = "its triggers were created anew, as by a restore"

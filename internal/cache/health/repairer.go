@@ -271,13 +271,13 @@ func (r *Repairer) propose(ctx context.Context, command fsm.Command) (fsm.Result
 
 func (r *Repairer) noteStart(name string, result fsm.Result, err error) {
 	if err != nil {
-		r.Logger.Warn("a mapping needs reconciliation, but it could not be started; retrying", "mapping", name, "error", err)
+		r.Logger.Warn("a cache needs reconciliation, but it could not be started; retrying", "mapping", name, "error", err)
 		return
 	}
 
 	r.eagerUntil = time.Now().Add(eagerFor) // if it is short, the next one should follow at once
 	next := starts{last: time.Now(), id: result.Reconciliation.ID}
-	r.Logger.Info("a mapping needs reconciliation; it was started", "mapping", name, "reconciliation", next.id)
+	r.Logger.Info("a cache needs reconciliation; it was started", "mapping", name, "reconciliation", next.id)
 	onlySomeShards := false
 	r.Log.View(func(s *fsm.State) {
 		started, _ := s.Reconciliation(next.id)

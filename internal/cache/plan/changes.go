@@ -20,11 +20,43 @@ func Changes(old *mapping.Spec, now mapping.Spec) (changes []string) {
 	all := maps.Clone(was)
 	maps.Copy(all, is)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if was[name] != is[name] {
-			changes = append(changes, fmt.Sprintf("%s: from %s to %s", name, cmp.Or(was[name], "none"), cmp.Or(is[name], "none")))
+		if was[name] == is[name] {
+			continue
 		}
+
+		change := fmt.Sprintf("from %s to %s", cmp.Or(was[name], "none"), cmp.Or(is[name], "none"))
+		if name == "columns" {
+			change = cmp.Or(columnChanges(valueColumns(*old), valueColumns(now)), change) // the whole lists show a new order
+		}
+		changes = append(changes, name+": "+change)
 	}
 	return changes
+}
+
+// columnChanges names the columns that are added and removed, because nobody finds them in two long lists.
+func columnChanges(was, is []string) string {
+	var parts []string
+	if added := except(is, was); len(added) > 0 {
+		parts = append(parts, "adds "+strings.Join(added, ", "))
+	}
+	if removed := except(was, is); len(removed) > 0 {
+		parts = append(parts, "removes "+strings.Join(removed, ", "))
+	}
+	return strings.Join(parts, "; ")
+}
+
+func except(names, unwanted []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(unwanted, name) })
+}
+
+// valueColumns returns the columns of a value, each with its other name if it has one.
+func valueColumns(spec mapping.Spec) (columns []string) {
+	for _, c := range spec.Columns {
+		if columns = append(columns, c.Name); c.As != "" {
+			columns[len(columns)-1] += " as " + c.As
+		}
+	}
+	return columns
 }
 
 // settingsOf returns each setting of a specification as text.
@@ -35,13 +67,6 @@ func settingsOf(spec mapping.Spec) map[string]string {
 	out := map[string]string{}
 	for name, value := range fields {
 		out[name] = strings.Trim(string(value), `"`)
-	}
-
-	var columns []string
-	for _, c := range spec.Columns {
-		if columns = append(columns, c.Name); c.As != "" {
-			columns[len(columns)-1] += " as " + c.As
-		}
 	}
 
 	var embedded, parents []string
@@ -56,6 +81,6 @@ func settingsOf(spec mapping.Spec) map[string]string {
 
 	out["embed"] = strings.Join(embedded, " ")
 	out["parents"] = strings.Join(parents, " ")
-	out["columns"] = strings.Join(columns, ", ")
+	out["columns"] = strings.Join(valueColumns(spec), ", ")
 	return out
 }

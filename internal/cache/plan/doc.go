@@ -10,7 +10,7 @@
 //
 // The check estimates a table's size in Redis from its first 200 rows. It scans Redis for up to a second, and reads some of
 // the keys that it finds and the keys of the table's first 100 rows; without the right to SCAN, it reads only the latter. It
-// refuses a key of another type, format or field. For each parent, it estimates how many keys one change may touch.
+// refuses a key of another type, format or field. For each parent, it estimates how many rows one change may touch.
 //
 // A mapping that gets keys of an earlier mapping has a residue: the fields that it no longer writes, and perhaps another
 // Redis type. Each write removes the residue until all rows have been repaired, and then other programs may use those

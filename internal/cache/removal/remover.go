@@ -165,7 +165,7 @@ func (r Remover) reportFormerKeys(ctx context.Context, begun *Begun) (someStay b
 }
 
 func (r Remover) reportRemoved(asked Request, events int) {
-	r.Step("mapping", "%s is removed, with its schedule and %s", asked.Name, text.Count(uint64(events), "waiting event"))
+	r.Step("cache", "%s is removed, with its schedule and %s", asked.Name, text.Count(uint64(events), "waiting event"))
 	if !asked.Keys {
 		r.Step("keys", "%s stay in %s, and are no longer updated", strings.Join(asked.Spec.KeyPatterns(), ", "), asked.Spec.Target)
 	}

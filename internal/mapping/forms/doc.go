@@ -4,7 +4,7 @@
 //
 // A cluster compares the bytes that it writes itself, with [mapping.Examiner]. In the cache of an application, a value
 // can have another form: true for 1, 2024-03-31T02:30:00Z for a DATETIME, 10.5 for 10.50, a UUID for 16 bytes.
-// [Examiner] has the same methods, and compares what the values mean. docs/reference.md has the rules as a table.
+// [Examiner] has the same methods, and compares what the values mean. contributing/rules.md has the rules as a table.
 //
 // # Invariants
 //
