@@ -1,5 +1,5 @@
 # One node that only this machine can reach. For a cluster, change this file BEFORE the first start, as in the comments:
-# https://github.com/quiescehq/quiesce/blob/main/docs/install.md#three-machines
+# https://github.com/quiescehq/quiesce/blob/main/docs/deploy.md#move-to-production
 node_id: n1                 # n2 and n3 on the other machines; it never changes
 cluster: production
 data_dir: /var/lib/quiesce

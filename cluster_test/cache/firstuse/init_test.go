@@ -69,7 +69,7 @@ func TestInit_WritesADirectoryForEachMachineOfAService(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
 	command := strings.NewReplacer("--mysql URL", `--mysql "$M"`, "--redis URL", `--redis "$R"`, "10.0.0.", "127.0.0.").
-		Replace(strings.TrimSpace(checks.Printed(t, "docs/install.md", "--service")))
+		Replace(strings.TrimSpace(checks.Printed(t, "docs/deploy.md", "--service")))
 	u.want(command+" --yes", 0, "/etc/quiesce", "systemctl enable --now quiesce-node")
 	for _, id := range []string{"n1", "n2", "n3"} {
 		u.want("cd quiesce-node/"+id+" && ls && cat node.yaml", 0, "cluster.key", "passwords", "node_id: "+id, `data_dir: "/var/lib/quiesce"`)

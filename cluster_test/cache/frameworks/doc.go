@@ -1,4 +1,4 @@
-// Package frameworks adopts the caches of small applications on Django, Laravel, Rails and Node, with the commands of docs/adopt.md,
+// Package frameworks adopts the caches of small applications on Django, Laravel, Rails and Node, with the commands of docs/templates.md,
 // and counts the keys that stay stale. Run it with make frameworks. The other tests of this package need no framework.
 //
 // The applications in apps use their framework's own database and cache libraries, without its web server. Each reads requests

@@ -12,7 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 )
 
-const manual = "docs/adopt.md"
+const manual = "docs/templates.md"
 
 // report is the last line of the output. The figures for misses and staleness are those of the worst framework.
 type report struct {

@@ -23,7 +23,7 @@ func TestCron_RecipeRunsTheJobOnce(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1})
 	q, dir := newCLI(t, c), t.TempDir()
-	page, err := os.ReadFile("../../../docs/recipes.md")
+	page, err := os.ReadFile("../../../docs/jobs.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 )
 
-// electedJob is an instance that runs the loops of docs/locks.md.
+// electedJob is an instance that runs the loops of docs/jobs.md.
 type electedJob struct {
 	app      *client.App
 	log      *logText

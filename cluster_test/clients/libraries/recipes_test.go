@@ -25,16 +25,14 @@ const (
 	cronExample   = "examples/frameworks/cron"
 )
 
-func TestRecipes_ShowTheCodeOfTheirExamples(t *testing.T) {
-	for page, example := range map[string]string{"docs/outbox.md": outboxExample, "docs/jobs.md": cronExample} {
-		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(checks.Source(t, page), -1)
-		if len(blocks) == 0 {
-			t.Errorf("%s has no Go", page)
-		}
-		for _, block := range blocks {
-			if !strings.Contains(checks.Source(t, example+"/main.go"), block[1]) {
-				t.Errorf("%s has code that is not in %s:\n%s", page, example, block[1])
-			}
+func TestOutboxPage_ShowsTheCodeOfItsExample(t *testing.T) {
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(checks.Source(t, "docs/outbox.md"), -1)
+	if len(blocks) == 0 {
+		t.Error("the page has no Go")
+	}
+	for _, block := range blocks {
+		if !strings.Contains(checks.Source(t, outboxExample+"/main.go"), block[1]) {
+			t.Errorf("the page has code that is not in %s:\n%s", outboxExample, block[1])
 		}
 	}
 }

@@ -52,7 +52,7 @@ var rules = []rule{
 	// These tests call the compiler.
 	{folders: below("cluster_test/(deploy/modproxy|clients/openapi|run/report)"), stage: stageCompute, load: 0.6},
 	{folders: below("cluster_test"), tests: regexp.MustCompile("^Test(Readme_ExampleWorks|Layers_|Surface_)"), stage: stageCompute, load: 0.6},
-	{folders: below("cluster_test/clients/libraries"), tests: regexp.MustCompile("^TestGuide_WorksAsPrinted"), stage: stageCompute, load: schedule.WholeMachine},
+	{folders: below("cluster_test/kit/tutorial"), tests: regexp.MustCompile("^TestSixPages_"), stage: stageCompute, load: schedule.WholeMachine},
 	{folders: below("cluster_test/clients/commandline"), tests: regexp.MustCompile("^TestExitCodes_"), stage: stageCompute, load: schedule.WholeMachine},
 	{folders: below("bench"), stage: stageCompute, load: schedule.WholeMachine},
 
