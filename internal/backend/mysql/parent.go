@@ -248,6 +248,10 @@ func (s *Source) inspectChildren(ctx context.Context, m *mapping.Mapping, l *map
 	if err := s.one(ctx, countChildren(m, l, h), &children); err != nil {
 		return s.wrap(ctx, err)
 	}
+	if children == 0 { // an empty table says nothing about the cost
+		return nil
+	}
+
 	rows := text.Count(children, "row")
 	if children == childrenCountedMax {
 		rows = "more than " + rows
