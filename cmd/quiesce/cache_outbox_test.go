@@ -44,7 +44,7 @@ func TestOutbox_CommandsAreThoseOfTheAPI(t *testing.T) {
 		{"outbox pause --mapping orders --reason lunch", 0, "cache orders is paused"},
 		{"outbox pause", exitUsage, "exactly one"},
 		{"outbox pause --all --target cache", exitUsage, "exactly one"},
-		{"outbox stats", 0, "mapping orders, because lunch"},
+		{"outbox stats", 0, "cache orders, because lunch"},
 		{"outbox stats", 0, "held up: paused"},
 		{"outbox resume --mapping orders", 0, "is resumed"},
 		{"outbox ls --mapping orders", 0, "LAST FAILURE"},
