@@ -24,14 +24,23 @@ func (s Spec) Uncached(storedColumns []byte) (uncached []Column) {
 }
 
 // Gained returns the uncached columns that the table has got between two descriptions, or that are known to have come earlier.
+// It leaves out what may be another uncached column under a new name, because a person may have excluded that.
 func (s Spec) Gained(known []string, storedBefore, storedNow []byte) (names []string) {
-	before := ownColumns(storedBefore)
+	before, now := ownColumns(storedBefore), ownColumns(storedNow)
+	vanished := slices.DeleteFunc(s.Uncached(storedBefore), func(c Column) bool { return placeOf(now, c) >= 0 })
+
 	for _, c := range s.Uncached(storedNow) {
-		if _, existed := sameColumn(before, c); !existed || slices.Contains(known, c.Name) {
+		mayBeRenamed := slices.ContainsFunc(vanished, func(old Column) bool { return old.Kind == c.Kind || placeOf(before, old) == placeOf(now, c) })
+		if _, existed := sameColumn(before, c); (!existed && !mayBeRenamed) || slices.Contains(known, c.Name) {
 			names = append(names, c.Name)
 		}
 	}
 	return names
+}
+
+// placeOf returns the position of the column with the same name, or -1.
+func placeOf(columns []Column, c Column) int {
+	return slices.IndexFunc(columns, func(other Column) bool { return other.Name == c.Name })
 }
 
 func ownColumns(stored []byte) []Column {

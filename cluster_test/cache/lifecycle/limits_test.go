@@ -137,7 +137,7 @@ func (c limitCase) play(s *scene, how setting) string {
 	}
 
 	if c.isCheckedFirst {
-		s.cluster.Nodes[0].AwaitOutput(`msg="a mapped table has changed; the mapping still works" node=n1 mapping=adopted`, time.Minute)
+		s.cluster.Nodes[0].AwaitOutput(`msg="a cached table has changed; the cache still works" node=n1 mapping=adopted`, time.Minute)
 		s.cluster.Nodes[0].Kill()
 		s.session("ALTER TABLE items DROP other", "ALTER TABLE items ADD other BIGINT") // the mapping then differs from the table again
 		s.cluster.Nodes[0].Start()

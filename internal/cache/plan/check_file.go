@@ -2,7 +2,6 @@ package plan
 
 import (
 	"context"
-	"slices"
 
 	"github.com/quiescehq/quiesce/client/api"
 )
@@ -25,8 +24,7 @@ func (d *checking) outlastsApply(ctx context.Context, asked api.CacheRequest) bo
 		return false
 	}
 
-	lasting := api.CacheRequest{Renamed: asked.Renamed, SkipTables: asked.SkipTables, Keep: asked.Keep, OwnsPrefix: d.ownsPrefix}
-	lasting.Exclude = slices.DeleteFunc(slices.Clone(asked.Exclude), func(name string) bool { return !slices.Contains(d.unmatched, name) })
+	lasting := api.CacheRequest{Exclude: asked.Exclude, Renamed: asked.Renamed, SkipTables: asked.SkipTables, Keep: asked.Keep, OwnsPrefix: d.ownsPrefix}
 	if d.spec.Way == d.old.Way {
 		lasting.Way = asked.Way
 	}

@@ -181,7 +181,7 @@ func (d *draft) addColumns(t valueTable) {
 		case slices.Contains(d.exclude, name):
 			if d.keepsColumns && slices.Contains(d.remembered().Columns, name) {
 				d.advise("left out", "columns", name+", which was excluded earlier", "naming it in --columns caches it again")
-			} else if d.isEntry && all && !slices.Contains(d.spellOut(d.askedToExclude), name) {
+			} else if d.isEntry && all && !d.isAskedToExclude(name) {
 				d.advise("left out", "columns", "column "+name+" stays out, because it was excluded earlier", "to cache it again, "+d.howToList(t, c.Name))
 				d.cautions = append(d.cautions, d.plan.Notes[len(d.plan.Notes)-1])
 			}

@@ -49,6 +49,34 @@ func TestEntry_OfARollbackPublishesNoExcludedColumn(t *testing.T) {
 	}
 }
 
+func TestEntry_ExclusionThatHasLeftTheFileHoldsBackOnlyWhatMayBeItsColumn(t *testing.T) {
+	t.Parallel()
+	const excluding = "apply {exclude: [password, salary]}"
+	for _, c := range []struct{ first, migrations, entry, want string }{
+		{excluding, "drop salary", "apply {embed: [posts]}", "id email height photo posts.id posts.user_id posts.draft"},
+		{excluding, "drop salary; add city", "apply {}", "id email height photo city"},
+		{excluding, "rename salary pay; add city", "apply {}", "id email height photo city"},
+		{excluding, "rename salary pay", "apply {table: members}", "id email pay height photo"},
+		{excluding, "", "apply {table: members}", "id email height photo"},
+		{excluding, "rename salary salary_old; add salary", excluding, "id email height photo"},
+		{excluding, "add salary_band", excluding, "id email height photo salary_band"},
+		{"apply {adopt: ['u:{id}'], exclude: [salary]}", "drop salary; add city", "apply {overwrite: true}", "id email height photo city"},
+	} {
+		w := newWorld(t)
+		w.carryOut(w.plan(w.request(c.first)))
+		for migration := range strings.SplitSeq(c.migrations, "; ") {
+			if migration != "" {
+				w.migrate(migration)
+			}
+		}
+
+		plan := w.plan(w.request(c.entry))
+		if got := strings.Join(cachedBy(mapping.SpecOf(plan.Spec)), " "); got != c.want || strings.Contains(said(plan), "exclude names") {
+			t.Errorf("%s after %q caches %q, want %q without a warning about exclude: %s", c.entry, c.migrations, got, c.want, said(plan))
+		}
+	}
+}
+
 func TestMappingFile_DropsOnlyAFilterThatItNames(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

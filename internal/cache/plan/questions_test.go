@@ -54,7 +54,7 @@ func TestFile_TheWarningSaysUndoneOnlyOfWhatApplyUndoes(t *testing.T) {
 	for _, c := range []struct{ migration, request, want string }{
 		{"", "add", ""},
 		{"", "add --ttl_ms 5000", undoes},
-		{"", "add --exclude salary", undoes},
+		{"", "add --exclude salary", mentions},
 		{"drop salary", "add", mentions},
 		{"drop salary", "add --exclude salary", mentions},
 		{"drop salary", "add --encoding hash", undoes},

@@ -119,6 +119,7 @@ func (c tableChecks) Check(ctx context.Context, name string) {
 		seen.Changed = "it does not fit"
 	} else {
 		seen.Columns = checked.Columns
+		seen.Gained = mapping.SpecOf(record.Spec).Gained(record.Gained, record.Columns, checked.Columns)
 	}
 	c.w.log(seen)
 }
