@@ -180,7 +180,8 @@ func addStep(cache api.Cache, why *api.Why) {
 	case api.CacheTableUnchecked, api.CacheWayBroken, api.CacheSourceSilent, api.CacheTargetSilent, api.CacheChangesUnread:
 		why.Next = "Try the leader's settings on its machine: quiesce-node check --config FILE"
 	case api.CacheCatchingUp, api.CacheNeedsRepair, api.CacheKeysDiffer, api.CacheChangesMissed, api.CacheRepairPostponed:
-		why.Next = "The leader is working on it. To wait for that: quiesce cache wait " + cache.Name
+		// A barrier may pass during a repair, so cache wait could return at once.
+		why.Next = "The leader is working on it. To see how far it is: quiesce cache status " + cache.Name
 	}
 }
 
