@@ -58,8 +58,10 @@ func TestEntry_ExclusionThatHasLeftTheFileHoldsBackOnlyWhatMayBeItsColumn(t *tes
 		{excluding, "rename salary pay; add city", "apply {}", "id email height photo city"},
 		{excluding, "rename salary pay", "apply {table: members}", "id email pay height photo"},
 		{excluding, "", "apply {table: members}", "id email height photo"},
-		{excluding, "rename salary salary_old; add salary", excluding, "id email height photo"},
+		{excluding, "rename salary salary_old; add salary int", excluding, "id email height photo"},
 		{excluding, "add salary_band", excluding, "id email height photo salary_band"},
+		{"apply {columns: [id]}", "rename salary base_salary; add salary int", "apply {exclude: [salary]}", "id email base_salary height photo"},
+		{excluding, "rename email salary_note", excluding, "id salary_note height photo"},
 		{"apply {adopt: ['u:{id}'], exclude: [salary]}", "drop salary; add city", "apply {overwrite: true}", "id email height photo city"},
 	} {
 		w := newWorld(t)
@@ -74,6 +76,29 @@ func TestEntry_ExclusionThatHasLeftTheFileHoldsBackOnlyWhatMayBeItsColumn(t *tes
 		if got := strings.Join(cachedBy(mapping.SpecOf(plan.Spec)), " "); got != c.want || strings.Contains(said(plan), "exclude names") {
 			t.Errorf("%s after %q caches %q, want %q without a warning about exclude: %s", c.entry, c.migrations, got, c.want, said(plan))
 		}
+	}
+}
+
+func TestEntry_ExclusionInTheFileFollowsItsColumnToAnotherTable(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	const entry = "apply {embed: [posts], exclude: [salary]}"
+	w.carryOut(w.plan(w.request(entry)))
+	w.migrate("add posts.pay")
+	w.migrate("drop salary")
+	if cached := cachedBy(mapping.SpecOf(w.plan(w.request(entry)).Spec)); slices.Contains(cached, "posts.pay") || len(cached) == 0 {
+		t.Errorf("got the columns %q, want the former ones without posts.pay", cached)
+	}
+
+	// The embedded table was called notes when the exclusion was written.
+	w = newWorld(t)
+	w.carryOut(w.plan(w.request("apply {}")))
+	remembering := w.plan(w.request("apply {}"))
+	remembering.Excluded, remembering.Remembers = []string{"notes.draft"}, true
+	w.carryOut(remembering)
+	renamed := w.plan(w.request("apply {embed: [posts], exclude: [notes.draft]}"))
+	if cached := cachedBy(mapping.SpecOf(renamed.Spec)); slices.Contains(cached, "posts.draft") || !slices.Contains(cached, "posts.id") {
+		t.Errorf("got the columns %q, want posts without its draft: %s", cached, said(renamed))
 	}
 }
 

@@ -170,7 +170,7 @@ func encoded(value any) []byte {
 	return text
 }
 
-// migrate changes a table, as in "add nick", "drop posts.draft", "rename height size" or "key id email".
+// migrate changes a table, as in "add nick", "add age int", "drop posts.draft", "rename height size" or "key id email".
 func (w *world) migrate(statement string) {
 	table := &w.users
 	if strings.Contains(statement, "posts.") {
@@ -180,7 +180,7 @@ func (w *world) migrate(statement string) {
 	at := slices.IndexFunc(table.Columns, func(c api.TableColumn) bool { return c.Name == words[1] })
 	switch words[0] {
 	case "add":
-		table.Columns = append(table.Columns, column(words[1], varchar))
+		table.Columns = append(table.Columns, column(words[1], append(words, varchar)[2]))
 	case "drop":
 		table.Columns = slices.Delete(table.Columns, at, at+1)
 	case "rename":
