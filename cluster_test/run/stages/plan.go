@@ -48,6 +48,7 @@ var rules = []rule{
 
 	// These packages have no goroutines of their own, so the race detector would only make them several times slower.
 	{folders: below("fsm|internal/(cache/plan|mapping|util/text)|cluster_test/cache/protocol"), stage: stageCompute, load: 0.6},
+	{folders: below("internal/errorrate"), tests: regexp.MustCompile("^TestJudge_"), stage: stageCompute, load: 0.6},
 
 	// These tests call the compiler.
 	{folders: below("cluster_test/(deploy/modproxy|clients/openapi|run/report)"), stage: stageCompute, load: 0.6},
