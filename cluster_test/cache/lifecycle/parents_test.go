@@ -79,8 +79,8 @@ func TestParents_WrongRequestsSayWhatToDo(t *testing.T) {
 
 	s.quiesce("cache adopt @ --name pages --key 'a:{id}' --parent users:author_id", 0)
 	s.quiesce("cache adopt @ --name pages --key 'b:{id}' --parent categories:category_id --parent users", 0,
-		"users that author_id", "users that editor_id", "categories that category_id")
-	s.quiesce("cache adopt @ --name pages --key 'c:{id}' --parent users:editor_id", 0, "users that author_id", "categories that category_id")
+		"articles.author_id = users.id", "articles.editor_id = users.id", "articles.category_id = categories.id")
+	s.quiesce("cache adopt @ --name pages --key 'c:{id}' --parent users:editor_id", 0, "articles.author_id = users.id", "articles.category_id = categories.id")
 }
 
 func TestParents_InAFileOutlastMigrationsAndTruncation(t *testing.T) {
