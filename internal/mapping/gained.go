@@ -3,6 +3,7 @@ package mapping
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 )
 
 // A column that a migration adds stays out of the values until somebody asks for it. A reader then decodes a zero for its field, so the
@@ -26,21 +27,30 @@ func (s Spec) Uncached(storedColumns []byte) (uncached []Column) {
 // Gained returns the uncached columns that the table has got between two descriptions, or that are known to have come earlier.
 // It leaves out what may be another uncached column under a new name, because a person may have excluded that.
 func (s Spec) Gained(known []string, storedBefore, storedNow []byte) (names []string) {
-	before, now := ownColumns(storedBefore), ownColumns(storedNow)
-	vanished := slices.DeleteFunc(s.Uncached(storedBefore), func(c Column) bool { return placeOf(now, c) >= 0 })
+	before := ownColumns(storedBefore)
+	now := ownColumns(storedNow)
+	left := slices.DeleteFunc(s.Uncached(storedBefore), func(c Column) bool { return staysInPlace(c, before, now) })
 
 	for _, c := range s.Uncached(storedNow) {
-		mayBeRenamed := slices.ContainsFunc(vanished, func(old Column) bool { return old.Kind == c.Kind || placeOf(before, old) == placeOf(now, c) })
-		if _, existed := sameColumn(before, c); (!existed && !mayBeRenamed) || slices.Contains(known, c.Name) {
+		mayBeRenamed := slices.ContainsFunc(left, func(old Column) bool { return old.Kind == c.Kind || placeOf(before, old) == placeOf(now, c) })
+		isNew := placeOf(before, c) < 0 && !mayBeRenamed
+		if isNew || slices.Contains(known, c.Name) {
 			names = append(names, c.Name)
 		}
 	}
 	return names
 }
 
+// staysInPlace reports whether a column has the same position among those that both descriptions have.
+func staysInPlace(c Column, before, now []Column) bool {
+	isUnshared := func(other Column) bool { return placeOf(before, other) < 0 || placeOf(now, other) < 0 }
+	place := func(columns []Column) int { return placeOf(slices.DeleteFunc(slices.Clone(columns), isUnshared), c) }
+	return !isUnshared(c) && place(before) == place(now)
+}
+
 // placeOf returns the position of the column with the same name, or -1.
 func placeOf(columns []Column, c Column) int {
-	return slices.IndexFunc(columns, func(other Column) bool { return other.Name == c.Name })
+	return slices.IndexFunc(columns, func(other Column) bool { return strings.EqualFold(other.Name, c.Name) })
 }
 
 func ownColumns(stored []byte) []Column {

@@ -122,7 +122,7 @@ func (n *newcomer) do(s step) {
 	}
 }
 
-// pinLibraries gives the service the versions that other tests use, so that no new release of a library changes the result.
+// pinLibraries writes go.mod and go.sum with the versions that other tests use, so that a new release of a library cannot change the result.
 func (n *newcomer) pinLibraries() {
 	const tested = "cluster_test/clients/libraries/"
 	versions := regexp.MustCompile(`(?m)^.*quiescehq.*\n`).ReplaceAllString(checks.Source(n.t, tested+"go.mod"), "")

@@ -52,9 +52,11 @@ func except(names, unwanted []string) []string {
 // valueColumns returns the columns of a value, each with its other name if it has one.
 func valueColumns(spec mapping.Spec) (columns []string) {
 	for _, c := range spec.Columns {
-		if columns = append(columns, c.Name); c.As != "" {
-			columns[len(columns)-1] += " as " + c.As
+		name := c.Name
+		if c.As != "" {
+			name += " as " + c.As
 		}
+		columns = append(columns, name)
 	}
 	return columns
 }

@@ -181,6 +181,11 @@ func (w *world) migrate(statement string) {
 	switch words[0] {
 	case "add":
 		table.Columns = append(table.Columns, column(words[1], append(words, varchar)[2]))
+	case "insert": // before the column salary, and of its kind
+		table.Columns = slices.Insert(table.Columns, 3, column(words[1], "int"))
+	case "replace": // renames a column, and adds another with its name in the same statement
+		table.Columns = append(table.Columns, table.Columns[at])
+		table.Columns[at].Name = words[2]
 	case "drop":
 		table.Columns = slices.Delete(table.Columns, at, at+1)
 	case "rename":
