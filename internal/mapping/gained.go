@@ -45,7 +45,14 @@ func (s Spec) Gained(known []string, storedBefore, storedNow []byte) (names []st
 func staysInPlace(c Column, before, now []Column) bool {
 	isUnshared := func(other Column) bool { return placeOf(before, other) < 0 || placeOf(now, other) < 0 }
 	place := func(columns []Column) int { return placeOf(slices.DeleteFunc(slices.Clone(columns), isUnshared), c) }
-	return !isUnshared(c) && place(before) == place(now)
+	if isUnshared(c) || place(before) != place(now) {
+		return false
+	}
+
+	// The last column also seems to stay if it is renamed and its name is added again. A new column then stands just before it.
+	wasLast := placeOf(before, c) == len(before)-1
+	at := placeOf(now, c)
+	return !wasLast || at == 0 || !isUnshared(now[at-1])
 }
 
 // placeOf returns the position of the column with the same name, or -1.

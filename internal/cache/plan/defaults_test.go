@@ -52,6 +52,7 @@ func TestEntry_OfARollbackPublishesNoExcludedColumn(t *testing.T) {
 func TestEntry_ExclusionThatHasLeftTheFileHoldsBackOnlyWhatMayBeItsColumn(t *testing.T) {
 	t.Parallel()
 	const excluding = "apply {exclude: [password, salary]}"
+	const excludingLast = "apply {exclude: [password, photo]}"
 	for _, c := range []struct{ first, migrations, entry, want string }{
 		{excluding, "drop salary", "apply {embed: [posts]}", "id email height photo posts.id posts.user_id posts.draft"},
 		{excluding, "drop salary; add city", "apply {}", "id email height photo city"},
@@ -60,6 +61,8 @@ func TestEntry_ExclusionThatHasLeftTheFileHoldsBackOnlyWhatMayBeItsColumn(t *tes
 		{excluding, "", "apply {table: members}", "id email height photo"},
 		{excluding, "rename salary salary_old; add salary int", excluding, "id email height photo"},
 		{excluding, "replace salary salary_old", excluding, "id email height photo"},
+		{excludingLast, "replace photo photo_old; add city", excludingLast, "id email salary height city"},
+		{excludingLast, "add photo_small blob", excludingLast, "id email salary height photo_small"},
 		{excluding, "insert base_salary", excluding, "id email base_salary height photo"},
 		{excluding, "drop salary; add salary_band", "apply {}", "id email height photo salary_band"},
 		{excluding, "add salary_band", excluding, "id email height photo salary_band"},
