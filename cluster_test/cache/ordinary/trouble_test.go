@@ -47,7 +47,7 @@ func TestOddKeys_AreInvalidatedByARepairAndByAParent(t *testing.T) {
 	w.store(keys...)
 	w.declare("pages: {adopt: ['page:{slug}-{id}'], escape: percent, parents: [authors]}")
 
-	w.repair("pages")
+	w.quiesce("cache repair --yes pages")
 	w.awaitCurrent("pages")
 	w.expectGone(keys...)
 

@@ -156,12 +156,6 @@ func (w *world) quiesce(arguments string) string {
 	return w.operator.Must(w, "quiesce "+arguments)
 }
 
-// repair runs the repair of a cache that has unreadable values, which count as differences.
-func (w *world) repair(cache string) {
-	const exitDifferent = 65
-	w.operator.Run(w, "quiesce cache repair --yes "+cache).Want(w, exitDifferent)
-}
-
 func (w *world) isMariaDB() bool {
 	return strings.Contains(services.Value[string](w, w.db, "SELECT VERSION()"), "MariaDB")
 }
