@@ -132,12 +132,12 @@ func TestPause_OfAQuietCacheShowsEverywhere(t *testing.T) {
 
 	w.quiesce("outbox pause --mapping items")
 	for _, command := range []string{"cache status items --check", "cache wait items --within 1s"} {
-		if out, code := w.operator.Try(t, "quiesce "+command); code == 0 || !strings.Contains(out, "is paused") {
+		if out, code := w.operator.Try(t, "quiesce "+command); code == 0 || !strings.Contains(out, "its deliveries are paused") {
 			t.Errorf("%s ends with %d, want a failure that names the pause: %s", command, code, out)
 		}
 	}
 	w.operator.Run(t, "quiesce why || true").Want(t, 0, "paused")
-	w.operator.Run(t, "quiesce cache add items").Want(t, 0, "is paused") // a deploy does not wait for the end of the pause
+	w.operator.Run(t, "quiesce cache add items").Want(t, 0, "its deliveries are paused") // a deploy does not wait for the end of the pause
 
 	w.quiesce("outbox resume --mapping items")
 	w.awaitCurrent("items")
