@@ -10,6 +10,7 @@ import (
 )
 
 const (
+	cron      = "examples/frameworks/cron"
 	staff     = "cluster_test/clients/libraries/staff"
 	oldClient = "cluster_test/releases/testdata/client"
 )
@@ -25,7 +26,7 @@ func TestPrograms_OfThePresentSourcesBuild(t *testing.T) {
 	for _, folder := range []string{
 		"cmd/node", "cmd/quiesce", "cmd/quiesce-node", "examples/orders", "examples/frameworks/nethttp", "cluster_test/restart/rolling/app",
 		"cluster_test/restart/stopping/shop", "cluster_test/restart/stopping/worker", "cluster_test/clients/libraries/shop", staff,
-		"examples/frameworks/cron", "examples/frameworks/outbox", badRelease,
+		cron, "examples/frameworks/outbox", badRelease,
 	} {
 		harness.Build(t, "", folder)
 	}
@@ -40,6 +41,7 @@ func TestPrograms_OfEarlierReleasesBuild(t *testing.T) {
 	harness.Build(t, harness.Checkout(t, "529e82a8"), "cmd/node")
 	buildRelease(t, harness.LastRelease)
 	harness.Build(t, harness.Checkout(t, harness.LastRelease), harness.LastReleaseStaff)
+	harness.Build(t, harness.Checkout(t, harness.LastRelease), cron)
 	harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), oldClient)
 	harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), badRelease)
 }
