@@ -244,5 +244,7 @@ func (d *day) repairCache() {
 	for id := range coldRows {
 		d.store(fmt.Sprint("tags:", id+1))
 	}
-	d.repair("tags")
+
+	const exitAwaitsApproval = 65 // the keys of the bystanders have no row
+	d.operator.Run(d, "quiesce cache repair --yes tags").Want(d, exitAwaitsApproval)
 }
