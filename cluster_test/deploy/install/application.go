@@ -94,7 +94,7 @@ func (x *team) appliesFile(t harness.T) {
 	x.Must(t, "quiesce apply -f library.yaml --yes; quiesce diff -f library.yaml")
 	x.holds(t, "shelf_29:1", `{"id":1,"title":"Emma"}`)
 
-	x.writeFile(t, applicationTables-1, "")
+	x.writeFile(t, applicationTables-1, "columns: [id, title, pages]") // an excluded column returns only if it is named
 	x.Must(t, "quiesce apply -f library.yaml --prune --keys --yes; quiesce export | quiesce diff -f -")
 	x.holds(t, "shelf_28:1", `{"id":1,"title":"Emma","pages":474}`)
 	x.holds(t, "shelf_29:1", "")
