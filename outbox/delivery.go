@@ -323,7 +323,7 @@ func (d *delivery) render(open []*item) ([]*item, []rediscache.Guarded) {
 // would keep other programs' fields.
 func (d *delivery) removals(writes []mapping.Write, it *item) []mapping.Write {
 	for _, key := range it.keys {
-		write := d.rule.mapping.Invalidation(key)
+		write := d.rule.mapping.InvalidationWhileWaiting(key) // a cache that has values to write gets here only if it waits
 		if it.event.Drop {
 			write = mapping.Write{Key: key, Guard: write.Guard, Op: mapping.OpDel, Only: d.rule.mapping.Removes()}
 		}
@@ -352,6 +352,8 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 			it.state = itemSuperseded
 		case rediscache.OutcomeWrongType:
 			it.bury(&faultWrongType)
+		case rediscache.OutcomeShared:
+			it.fail(&faultShared)
 		case rediscache.OutcomeForeignGuard:
 			it.fail(&faultForeignGuard)
 		case rediscache.OutcomeTooLate:
@@ -370,7 +372,7 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 // outcomeRanks orders the outcomes of one item's keys, the most important first: writes that can never succeed, unknown
 // outcomes, and outcomes that need another round. An item is superseded only if all its keys are.
 var outcomeRanks = map[rediscache.Outcome]int{
-	rediscache.OutcomeWrongType: 8, rediscache.OutcomeForeignGuard: 7, rediscache.OutcomeUnknown: 6, rediscache.OutcomeUnconfirmed: 5,
+	rediscache.OutcomeWrongType: 9, rediscache.OutcomeShared: 8, rediscache.OutcomeForeignGuard: 7, rediscache.OutcomeUnknown: 6, rediscache.OutcomeUnconfirmed: 5,
 	rediscache.OutcomeTooLate: 4, rediscache.OutcomeBeganBeforeInvalidate: 3, rediscache.OutcomeEpochOver: 3, rediscache.OutcomeNoRoom: 2,
 	rediscache.OutcomeApplied: 1, rediscache.OutcomeOtherType: 1, rediscache.OutcomeSuperseded: 0,
 }
@@ -453,13 +455,17 @@ func (d *delivery) doomed() (doomed []*item, pairs []rediscache.KeyPair) {
 		}
 		isDead := it.state == itemDead && it.fault.class != ClassKeyInvalid
 		isInMisfit := it.state == itemFailed && errors.Is(it.fault.cause, shard.ErrMisfit)
-		if !isDead && (!isInMisfit || d.rule.mapping.InvalidatesOthersFields()) {
+		if !isDead && !isInMisfit {
 			continue
 		}
 		doomed = append(doomed, it)
 		for _, key := range it.keys {
 			write := d.rule.mapping.Invalidation(key)
-			pairs = append(pairs, rediscache.KeyPair{Key: key, Guard: write.Guard, Only: d.rule.mapping.Removes(), Fields: write.Fields})
+			if isInMisfit {
+				write = d.rule.mapping.InvalidationWhileWaiting(key)
+			}
+			pairs = append(pairs, rediscache.KeyPair{Key: key, Guard: write.Guard, Only: d.rule.mapping.Removes(), Fields: write.Fields,
+				Whole: write.Op == mapping.OpDelUnshared})
 		}
 	}
 	return doomed, pairs

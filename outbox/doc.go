@@ -46,8 +46,8 @@
 //   - If a table does not fit its mapping, that is not a failure of the source. The table is inspected, and its events
 //     are delivered by the new record. If that says that the table has changed, they invalidate their keys, and settle in the
 //     same entry that requests a repair. (TestTableChanged_InvalidatesTheKeysOfItsMappingAndRequestsAFill)
-//   - In both cases, the events of a hash in mode write_through_if_present only wait, because an invalidation would delete the
-//     fields of other programs. (TestTableChanged_KeepsTheFieldsOfOtherProgramsInAHash)
+//   - In both cases, a hash in mode write_through_if_present stays if it has fields of other programs, which an invalidation would
+//     delete, and its event stays pending. (TestTableChanged_KeepsTheFieldsOfOtherProgramsInAHash)
 //   - Only keys of the type that the mapping writes are removed. (TestDelivery_RemovesNoKeyOfAnotherType)
 //
 // # Ownership

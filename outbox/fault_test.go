@@ -631,8 +631,9 @@ func TestTableChanged_KeepsTheFieldsOfOtherProgramsInAHash(t *testing.T) {
 			spec := w.spec()
 			spec.Mode, spec.Encoding = mode, mapping.Hash
 			w.putMapping(t, mappingName, spec)
-			w.fill(t, 1)
+			w.fill(t, 2)
 			w.redis(t, "HSET "+w.key(1)+" id 1 v former n 0 views 17")
+			w.redis(t, "HSET "+w.key(2)+" id 2 v former")
 			has := func(field string) bool { return w.redis(t, "HEXISTS "+w.key(1)+" "+field) == ":1" }
 			observe := func(changed fsm.Cause) {
 				var record fsm.Mapping
@@ -641,13 +642,16 @@ func TestTableChanged_KeepsTheFieldsOfOtherProgramsInAHash(t *testing.T) {
 			}
 
 			observe("the table is gone")
-			w.enqueue(t, row(1))
-			task := w.task(t)
-			lead(t, task)
-			harness.Until(t, "the event is blocked or settled", func() bool {
-				_, isPending := w.log.event(row(1))
-				return !isPending || task.Share(mappingName).Blocked == outbox.BlockedTableChanged
+			w.enqueue(t, row(1), row(2))
+			lead(t, w.task(t))
+			harness.Until(t, "the first event is postponed or settled, and the second is settled", func() bool {
+				first, isPending := w.log.event(row(1))
+				_, isSecondPending := w.log.event(row(2))
+				return (!isPending || first.Failure == outbox.ClassTableChanged) && !isSecondPending
 			})
+			if w.exists(t, w.key(2)) {
+				t.Error("a hash that has only the cache's own fields is still served")
+			}
 			if _, isPending := w.log.event(row(1)); isPending != waits || has("v") != waits || !has("views") {
 				t.Fatalf("the event is pending: %t, and the hash has its own field: %t, want %t; it has the counter: %t",
 					isPending, has("v"), waits, has("views"))

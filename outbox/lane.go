@@ -88,10 +88,6 @@ func (r *run) follow(record fsm.Mapping) {
 		r.logger.Error("a cache cannot be used; its events stay pending", "mapping", record.Name, "revision", record.Revision, "error", err)
 		return
 	}
-	if record.Changed != "" && compiled.InvalidatesOthersFields() {
-		l.blocked = BlockedTableChanged
-		return
-	}
 	l.rowsMax = min(r.cfg.BatchRowsMax, batchKeysMax/compiled.DeliveredKeysMax())
 	l.rows = min(l.rows, l.rowsMax)
 	next := &rule{name: record.Name, revision: record.Revision, mapping: compiled, source: r.parts.sourceOf(record), target: r.parts.Targets[record.Target]}

@@ -11,7 +11,7 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/observe"
 )
 
-// shardRetryMax is half of the longest pause between two attempts with a row whose shard cannot be read.
+// shardRetryMax is half of the longest pause between two attempts with a row whose shard cannot be read, or whose hash is shared.
 const shardRetryMax = 10 * time.Second
 
 // report has the results of a batch. The deciding goroutine passes it to the delivering one and gets it back.
@@ -205,7 +205,7 @@ func (r *report) failure(it *item, delayMs uint64) fsm.Failure {
 // backoff, a long outage would be followed by another long wait.
 func (r *run) delayMs(it *item) uint64 {
 	switch {
-	case it.fault.ofShard: // no breaker limits its attempts, so they become rarer the longer it has waited
+	case it.fault.ofShard, it.fault == &faultShared: // no breaker limits its attempts, so they become rarer the longer it has waited
 		waited := time.Duration(r.log.Now()-it.event.EnqueuedAt) * time.Millisecond
 		delay := min(max(waited/8, r.cfg.BreakerOpen/2), shardRetryMax)
 		return uint64(delay.Milliseconds()) + r.task.jitter.upTo(delay)

@@ -221,6 +221,15 @@ func (m *Mapping) Invalidation(key string) Write {
 	return Write{Key: key, Guard: m.Guard(key), Op: OpDel, Only: m.Removes()}
 }
 
+// InvalidationWhileWaiting is [Mapping.Invalidation] for a table that does not fit. It spares a hash with fields of other programs.
+func (m *Mapping) InvalidationWhileWaiting(key string) Write {
+	write := m.Invalidation(key)
+	if m.InvalidatesOthersFields() {
+		write.Op, write.Fields, write.Replace = OpDelUnshared, m.nullFields(), m.replaces()
+	}
+	return write
+}
+
 // nullFields returns all fields that the mapping may have written to a hash, without values.
 func (m *Mapping) nullFields() []Field {
 	fields := make([]Field, len(m.byField))

@@ -17,6 +17,8 @@ const (
 	// The next two replace the whole key. Their Value is that of [EncodeMembers].
 	OpMembers
 	OpScoredMembers
+
+	OpDelUnshared // UNLINK a hash that has only the mapping's fields, and leave any other hash as it is
 )
 
 // Field is one of the mapping's hash fields. Null removes it from Redis.
@@ -33,7 +35,7 @@ type Write struct {
 	Guard     string
 	Op        Op
 	Value     []byte  // OpSet, OpSetIfPresent
-	Fields    []Field // OpHash, OpHashIfPresent: sorted by name, and then any former ones; OpDelFields: only names
+	Fields    []Field // OpHash, OpHashIfPresent: sorted by name, and then any former ones; OpDelFields, OpDelUnshared: only names
 	TTLMillis int64
 	Replace   bool   // first remove a key of another type, instead of refusing it
 	Only      string // OpDel: remove only a key of this type, because one of another type belongs to another program; empty: any type

@@ -51,10 +51,14 @@ func TestSharedHash_KeepsItsCounterWhileItsShardDoesNotFit(t *testing.T) {
 	s := shardedScene(t)
 	s.quiesce("cache add @ --table '@_*' --mode write_through_if_present --encoding hash", 0)
 	s.storeHashesWithCounters()
+	s.exec("INSERT INTO @_1 VALUES (102, 10)")
+	s.eventually("a true barrier", s.isCurrent)
+	s.redis.Do("HSET", s.named("@:102"), "id", 102, "price", 10)
 
 	s.exec("ALTER TABLE @_1 CHANGE price cost INT", "UPDATE @_1 SET cost = 21", "UPDATE @_0 SET price = 20")
 	s.awaitWhy("@", "changes wait in 1 of 4 shards")
 	s.eventually("the change of the other shard", func() bool { return s.redis.Do("HGET", s.named("@:1"), "price") == "20" })
+	s.eventually("the end of the hash without a counter", func() bool { return fmt.Sprint(s.redis.Do("EXISTS", s.named("@:102"))) == "0" })
 	if s.isCurrent() {
 		t.Error("a barrier is true while a shard does not fit")
 	}

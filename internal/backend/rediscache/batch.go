@@ -42,6 +42,7 @@ type KeyPair struct {
 	Only  string // the only type that is removed; empty: any
 
 	Fields []mapping.Field // if there are any, a hash loses only these
+	Whole  bool            // a hash that has other fields than these loses none
 }
 
 func (t *redisTarget) Begin(ctx context.Context, keys []string) (Batch, error) {

@@ -135,7 +135,7 @@ func (p *part) invalidateCalls(pairs []KeyPair, own share) []*call {
 		pair := &pairs[own.index(i)]
 		current.keys++
 		current.names = append(current.names, &pair.Key, &pair.Guard)
-		current.values = append(current.values, pair.Only, len(pair.Fields))
+		current.values = append(current.values, pair.Only, pair.Whole, len(pair.Fields))
 		for _, field := range pair.Fields {
 			current.values = append(current.values, field.Name)
 		}
@@ -163,7 +163,7 @@ func (c *call) add(guarded *Guarded, size int, form string) {
 		c.addHash(&guarded.Token, op, write)
 	case mapping.OpMembers, mapping.OpScoredMembers:
 		c.addMembers(&guarded.Token, op, write)
-	case mapping.OpDelFields:
+	case mapping.OpDelFields, mapping.OpDelUnshared:
 		c.values = append(c.values, &guarded.Token, op, 0, 0, len(write.Fields))
 		for i := range write.Fields {
 			c.values = append(c.values, &write.Fields[i].Name)

@@ -57,7 +57,7 @@ func (t *redisTarget) epochKey() string {
 func (t *redisTarget) WhyWithoutEpochs() string {
 	switch {
 	case t.epochs.awaited.Load():
-		return "its target is a Redis Cluster, and the leader is new, a write has just failed, or an upgrade is not finished"
+		return "its target is a Redis Cluster, and the leader is new, or a write has just failed"
 	case t.epochs.denied.Load():
 		return "the account of its target may not use the keys " + markerPrefix + "*"
 	}

@@ -18,6 +18,7 @@ const (
 	OutcomeEpochOver                     // another epoch has begun since Begin: start again at once
 	OutcomeNoRoom                        // the server has no memory for the value, and the key does not exist or was removed
 	OutcomeOtherType                     // a removal was applied, but has left a key alone that is not of the named type
+	OutcomeShared                        // the hash has fields of other programs; nothing was changed
 )
 
 // scriptOutcomes maps the results of the apply script.
@@ -31,6 +32,7 @@ var scriptOutcomes = map[int64]Outcome{
 	-5: OutcomeForeignGuard,
 	-6: OutcomeEpochOver,
 	-7: OutcomeNoRoom,
+	-8: OutcomeShared,
 }
 
 var outcomeNames = [...]string{
@@ -45,6 +47,7 @@ var outcomeNames = [...]string{
 	OutcomeEpochOver:             "epoch_over",
 	OutcomeNoRoom:                "no_room",
 	OutcomeOtherType:             "other_type",
+	OutcomeShared:                "shared",
 }
 
 // Settled reports whether the event needs no further delivery.

@@ -18,6 +18,19 @@ func newScript(source string) script {
 	return script{source: source, sha: hex.EncodeToString(digest[:])}
 }
 
+// sharedSource tells whether a hash has a field that is not among some arguments. It uses HGETALL, which every account of such a cache
+// may call.
+const sharedSource = `
+local function isShared(key, first, fields)
+  local own, held = {}, redis.call('HGETALL', key)
+  for at = first, first + fields - 1 do own[ARGV[at]] = true end
+  for at = 1, #held, 2 do
+    if not own[held[at]] then return true end
+  end
+  return false
+end
+`
+
 // ApplySource writes any number of keys. KEYS is data, guard, data, guard, …, and then the key of the epoch if there is one.
 // ARGV begins with the arguments of header.go. Then it has for each key: token, op,
 // ttl, the number of values, the number of removed fields, the values, the removed fields. The script returns an outcome for each
@@ -39,7 +52,7 @@ func newScript(source string) script {
 //
 // With touch, a superseded write renews the guard's TTL. That is a write of this connection, so that WAIT also covers
 // the earlier write that superseded it.
-var ApplySource = headerSource + `
+var ApplySource = headerSource + sharedSource + `
 local call = redis.call
 begin, deadline, notBefore, touch = tonumber(begin), tonumber(deadline), tonumber(notBefore), touch == '1'
 local sole, plain, removal = form ~= '', form == 'plain', form == 'removal'
@@ -195,6 +208,14 @@ function ops.del(key, replace, ttl, first, values)
   return true
 end
 
+function ops.del_unshared(key, replace, ttl, first, values, removed)
+  local kind = found(key, 'hash', replace)
+  if not kind then return 'spared' end
+  if kind == 'hash' and isShared(key, first, removed) then return 'shared' end
+  call('UNLINK', key)
+  return true
+end
+
 local function write(key, guard, token, op, ttl, first, values, removed)
   local state = unguarded and {} or redis.pcall('HMGET', guard, 't', 'b', 'l', 'x', 'c')
   if state.err then return string.find(state.err, 'WRONGTYPE', 1, true) and -4 or state end
@@ -214,9 +235,10 @@ local function write(key, guard, token, op, ttl, first, values, removed)
   local leftOut = tight and leavesOut(key, kind, op, first, values, removed)
   local done = leftOut or ops[op](key, replace, ttl, first, values, removed)
   if not done then return -4 end
+  if done == 'shared' then return -8 end
   local applied = leftOut and -7 or done == 'spared' and 2 or 1
   -- The guard of a removal also tells a reader of the SDK to load the row from the primary.
-  local needsGuard = not sole or op == 'del' or op == 'del_fields'
+  local needsGuard = not sole or op == 'del' or op == 'del_fields' or op == 'del_unshared'
   local noNewGuard = leftOut or guardRule == 'none' or (guardRule == 'cached' and absent)
   if not hasGuard and (noNewGuard or not needsGuard) then return applied end
   local onlyGuard = tight and absent and not adds[op]
@@ -246,26 +268,29 @@ return finish(outcomes)
 `
 
 // invalidateSource removes data keys and sets the time of the invalidation in their guards. KEYS are as above. ARGV has
-// the guard's TTL. Then each key has the only type that is removed, or "" for any, and the number and the names of the only
-// fields that a hash loses.
+// the guard's TTL. Then each key has the only type that is removed, or "" for any, the flag [KeyPair.Whole], and the number and the names
+// of the only fields that a hash loses.
 //
 // It is always safe to run, any number of times, so it needs no token and no deadline. A guard of another type is not
 // changed, because apply refuses such a key anyway. The time never moves back, because after a change of the clock a write
 // that began before the invalidation could otherwise be accepted.
-const invalidateSource = `
+const invalidateSource = sharedSource + `
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local outcomes = {}
 local at = 2
 for i = 1, #KEYS, 2 do
   local guard = KEYS[i + 1]
-  local only, fields = ARGV[at], tonumber(ARGV[at + 1])
-  if fields > 0 and redis.call('TYPE', KEYS[i]).ok == 'hash' then
-    for field = 1, fields do redis.call('HDEL', KEYS[i], ARGV[at + 1 + field]) end
+  local only, whole, fields = ARGV[at], ARGV[at + 1] == '1', tonumber(ARGV[at + 2])
+  local hasFields = fields > 0 and redis.call('TYPE', KEYS[i]).ok == 'hash'
+  if hasFields and whole then
+    if not isShared(KEYS[i], at + 3, fields) then redis.call('UNLINK', KEYS[i]) end
+  elseif hasFields then
+    for field = 1, fields do redis.call('HDEL', KEYS[i], ARGV[at + 2 + field]) end
   elseif only == '' or redis.call('TYPE', KEYS[i]).ok == only then
     redis.call('UNLINK', KEYS[i])
   end
-  at = at + 2 + fields
+  at = at + 3 + fields
   local fence = redis.pcall('HGET', guard, 'b')
   if type(fence) == 'table' and not string.find(fence.err, 'WRONGTYPE', 1, true) then return fence end
   if type(fence) ~= 'table' then
@@ -286,6 +311,7 @@ var scriptOps = [...]string{
 	mapping.OpSetIfPresent:  "set_if_present",
 	mapping.OpHashIfPresent: "hash_if_present",
 	mapping.OpDelFields:     "del_fields",
+	mapping.OpDelUnshared:   "del_unshared",
 	mapping.OpMembers:       "members",
 	mapping.OpScoredMembers: "scored_members",
 }
