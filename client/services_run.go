@@ -56,6 +56,8 @@ const lastReportFor = 200 * time.Millisecond
 // first, ends the drain at once. Close what requests use, such as database pools, after Run, or in a task of phase
 // close after TaskServers.
 //
+// A server whose TLSConfig has a certificate serves TLS.
+//
 // Run without servers drains an application whose servers are run elsewhere, see [App.Shutdown]. A second call waits
 // for the first and returns its exit code.
 func (a *App) Run(list ...*http.Server) int {
