@@ -88,7 +88,7 @@ type KeepaliveInstance struct {
 	Stale    []StaleValues     `json:"stale,omitempty" maxItems:"16" doc:"What the sampling of its caches has found. Send it only if the last response had report_within_ms"`
 
 	Jobs        []Job    `json:"jobs,omitempty" maxItems:"256" doc:"All its scheduled jobs. Send them only if the last response had report_jobs"`
-	TypedCaches []string `json:"typed_caches,omitempty" maxItems:"64" doc:"Caches whose values its own code computes, and which a bad release may spoil. Send them only if the last response had report_jobs"`
+	TypedCaches []string `json:"typed_caches,omitempty" maxItems:"64" maxLength:"63" doc:"Caches whose values its own code computes, and which a bad release may spoil. Send them only if the last response had report_jobs"`
 }
 
 // SourceConnections lists an instance's connections to a source, by the ids that the server assigned (CONNECTION_ID()).
@@ -128,7 +128,7 @@ type InstanceStatus struct {
 	Grant             uint64 `json:"grant,omitempty" doc:"Token of the drain grant"`
 	OverBudget        bool   `json:"over_budget,omitempty" doc:"Granted although the budget had no room, because the platform would not have waited"`
 	Position          int    `json:"position,omitempty" doc:"In the queue, from 1"`
-	Why               *Why   `json:"why,omitempty" doc:"Why the drain is not granted yet"`
+	Why               *Why   `json:"why,omitempty" doc:"Why the drain is not granted yet, or what work is unfinished"`
 	DrainDeadlineInMs uint64 `json:"drain_deadline_in_ms,omitempty" doc:"Time until an unfinished drain counts as forced; absent without a deadline"`
 }
 

@@ -47,7 +47,9 @@ func (b *Board) Note(state *fsm.State, now uint64, v fsm.Instance, jobs []api.Jo
 	s := b.serviceLocked(v.Service)
 
 	for _, name := range caches {
-		if _, isKnown := s.caches[name]; isKnown || len(s.caches) < api.TypedCachesMax {
+		_, exists := state.Mapping(name)
+		_, isKnown := s.caches[name]
+		if exists && (isKnown || len(s.caches) < api.TypedCachesMax) {
 			s.caches[name] = now
 		}
 	}

@@ -78,3 +78,17 @@ func TestBoard_HasAFailureForAsLongAsAnInstanceHasTheJob(t *testing.T) {
 	f.report("next", run(0, ""))
 	f.wantFailing("after a restart", run(100, api.JobFailed))
 }
+
+func TestBoard_KeepsNothingForACacheThatDoesNotExist(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, "a")
+	f.log.Must(t, fsm.PutMapping{Name: "users", Source: "main", Target: "cache"})
+
+	f.log.View(func(s *fsm.State) {
+		v, _ := s.Instance("a")
+		f.board.Note(s, 1, v, nil, []string{"unknown", "users"})
+		if kept := f.board.services["shop"].caches; len(kept) != 1 || !slices.Equal(f.board.TypedCaches(s, "shop"), []string{"users"}) {
+			t.Errorf("the board keeps %v, want only users", kept)
+		}
+	})
+}
