@@ -52,6 +52,9 @@ func (a *App) host(ctx context.Context, v *visit) (context.Context, func()) {
 		stop()
 		cancel(context.Canceled)
 		g.visits.remove(v)
+		if !g.isOpen() {
+			g.hasAnonymousWrite.Store(false)
+		}
 		if v.writes {
 			a.endWrite()
 		}

@@ -45,7 +45,7 @@ func (a *App) OpenDB(connector driver.Connector, source string) (*DB, error) {
 	if source != "" && !sourceName.MatchString(source) {
 		return nil, fmt.Errorf("%w: source %q", ErrConfig, source)
 	}
-	w := &dbWatch{name: source, source: source, log: a.log, tasks: &a.tasks}
+	w := &dbWatch{name: source, source: source, log: a.log, tasks: &a.tasks, gate: a.gate}
 	if source == "" {
 		w.name = "without a source"
 	}

@@ -157,10 +157,23 @@ func (c *dbConn) ExecContext(ctx context.Context, query string, args []driver.Na
 	}
 	defer c.unlock()
 	defer o.finish()
+	o.announceStatement(query)
 	result, err := inner.ExecContext(o.ctx, query, args)
 	o.noteWrite()
 	c.noteBoundary(query)
 	return result, o.result(err)
+}
+
+// announceStatement tells the gate of a statement that changes data, before it runs, because it may take long.
+func (o *dbOp) announceStatement(query string) {
+	if !statement.Writes(query) {
+		return
+	}
+	v := visitOf(o.ctx)
+	if v == nil && o.conn.tx != nil {
+		v = o.conn.tx.visit
+	}
+	o.conn.watch.gate.noteWrite(v)
 }
 
 // noteWrite makes the operation's request pass another barrier, unless a later commit does that.
@@ -180,6 +193,7 @@ func (c *dbConn) QueryContext(ctx context.Context, query string, args []driver.N
 		return nil, err
 	}
 	defer c.unlock()
+	o.announceStatement(query)
 	o.announceQuery()
 	rows, err := inner.QueryContext(o.ctx, query, args)
 	o.noteQuery(query, err)

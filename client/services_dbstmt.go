@@ -75,6 +75,7 @@ func (s *dbStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (dri
 	}
 	defer s.conn.unlock()
 	defer o.finish()
+	o.announceStatement(s.text)
 	result, err := s.exec(o.ctx, args)
 	o.noteWrite()
 	return result, o.result(err)
@@ -96,6 +97,7 @@ func (s *dbStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (dr
 		return nil, err
 	}
 	defer s.conn.unlock()
+	o.announceStatement(s.text)
 	o.announceQuery()
 	rows, err := s.query(o.ctx, args)
 	o.noteQuery(s.text, err)

@@ -21,6 +21,7 @@ type dbWatch struct {
 	source string // name of the source in the cluster, or empty
 	log    *slog.Logger
 	tasks  *tasks // of the instance
+	gate   *gate  // likewise
 
 	transactions atomic.Int64 // open
 	statements   atomic.Int64 // running outside transactions

@@ -35,6 +35,10 @@ type gate struct {
 	hard  atomic.Pointer[ending] // for handlers that still run when a drain stops waiting; replaced when the drain is undone
 	yield func()                 // test hook between counting and checking; nil outside tests
 
+	// hasAnonymousWrite means that some handler has written without its request's context. The end of a request clears it, so it always
+	// concerns one that is still running.
+	hasAnonymousWrite atomic.Bool
+
 	turns     turns
 	drains    atomic.Uint64 // number of drains that have begun
 	late      atomic.Uint64 // requests refused because the instance stops

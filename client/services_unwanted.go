@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -39,7 +40,7 @@ func (d *drain) awaitRequests(ctx context.Context) (running int64, areUnwanted b
 
 		switch waited := time.Since(wantedAt); {
 		case waited < unwantedReadsFor:
-		case waited >= unwantedWritesFor, !anyWrites(visits):
+		case waited >= unwantedWritesFor, !gate.mayWrite(visits):
 			return running, true
 		case !isNoted:
 			isNoted = true
@@ -50,19 +51,44 @@ func (d *drain) awaitRequests(ctx context.Context) (running int64, areUnwanted b
 	}
 }
 
-// leaveUnwanted lets the drain go on beside the running requests. Only those that may write count as unfinished work.
+// leaveUnwanted lets the drain go on beside the running requests, which count as unfinished work.
 func (d *drain) leaveUnwanted() (left int, err error) {
 	gate := d.app.gate
-	visits, routes := gate.visits.running(), strings.Join(gate.visits.list(), "; ")
+	left, err = len(gate.visits.running()), errors.New("their callers have gone: "+strings.Join(gate.visits.list(), "; "))
 	gate.cancel(d.why)
-	if anyWrites(visits) {
-		return len(visits), errors.New(routes)
+	if left == 0 { // the last one has just ended
+		return 0, nil
 	}
-
-	d.app.log.Warn("not waiting for requests that only read, because their callers have gone", "running", routes)
-	return 0, nil
+	return left, err
 }
 
-func anyWrites(visits []*visit) bool {
-	return slices.ContainsFunc(visits, func(v *visit) bool { return v.writes })
+// mayWrite reports whether one of the running requests was admitted as a write, or has written through a pool of the instance.
+func (g *gate) mayWrite(running []*visit) bool {
+	return g.hasAnonymousWrite.Load() || slices.ContainsFunc(running, func(v *visit) bool { return v.writes || v.hasWritten.Load() })
+}
+
+// noteWrite records that a request writes, whatever its method. v is nil for a statement without a request's context, which is usual in a
+// handler that goes on after its caller has gone. During a drain, the stack then tells it from background work.
+func (g *gate) noteWrite(v *visit) {
+	if v != nil {
+		v.hasWritten.Store(true)
+	} else if !g.isOpen() && isInHandler() {
+		g.hasAnonymousWrite.Store(true)
+	}
+}
+
+// isInHandler reports whether net/http has called the present goroutine's code for a request.
+func isInHandler() bool {
+	const depthMax = 512
+	callers := make([]uintptr, depthMax)
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers)])
+	for {
+		frame, hasMore := frames.Next()
+		if frame.Function == "net/http.serverHandler.ServeHTTP" {
+			return true
+		}
+		if !hasMore {
+			return false
+		}
+	}
 }

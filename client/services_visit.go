@@ -35,6 +35,7 @@ type visit struct {
 	caller       context.Context // with which the request has come
 	since        time.Time
 	writes       bool
+	hasWritten   atomic.Bool // through a pool of the instance
 	hasBody      bool
 	isUpload     bool                  // its caller decides how long it takes
 	class        atomic.Pointer[Class] // the innermost class

@@ -96,18 +96,24 @@ func (s *services) whyDraining(v Instance) Why {
 		}
 	}
 	w.Text += "."
-	for _, note := range v.Notes {
-		w.Children = append(w.Children, Why{Text: note})
-	}
+	w.Children = v.whyUnfinished()
 	if v.KillAt == 0 {
 		w.Next = "It may take as long as its work takes. To cut what still runs in 30 s: quiesce instance drain " + text.Shell(name) + " --kill-in 30s"
 	}
 	return w
 }
 
+// whyUnfinished names the work that an instance waits for, or has left behind.
+func (v Instance) whyUnfinished() (causes []Why) {
+	for _, note := range v.Notes {
+		causes = append(causes, Why{Text: note})
+	}
+	return causes
+}
+
 func (s *services) whyGone(v Instance) Why {
 	name := v.Service + "/" + v.Name
-	w := Why{Since: v.EndedAt}
+	w := Why{Since: v.EndedAt, Children: v.whyUnfinished()}
 	switch v.State {
 	case InstanceLost:
 		w.Text = name + " was lost: it sent no keepalive"
@@ -132,14 +138,14 @@ func (s *services) whyGone(v Instance) Why {
 			w.Text += fmt.Sprintf(". It was replaced %d times, last by %s/%s.", times, next.Service, next.Name)
 		}
 		if !next.Available() {
-			w.Children = []Why{s.WhyInstance(next)}
+			w.Children = append(w.Children, s.WhyInstance(next))
 		}
 		return w
 	}
 	if service, ok := s.services.get(v.Service); ok && v.Served && v.Intent != IntentRemove && s.missing(service) > 0 {
 		if next, started := s.starting(v.Service, v.Name); started {
 			w.Text += ". Its replacement is not available yet."
-			w.Children = []Why{s.WhyInstance(next)}
+			w.Children = append(w.Children, s.WhyInstance(next))
 			return w
 		}
 		w.Text += ". Its replacement has not started."
