@@ -238,7 +238,7 @@ func (c PutMapping) apply(s *State) Result {
 	if m.Creator = old.Creator; !known {
 		m.Creator = s.creator()
 	}
-	if old.Miss.Damage().Has(DamageOrphans) && old.Target == m.Target { // writing all rows anew does not remove keys without a row
+	if old.Miss.Damage().HasAny(DamageOrphans) && old.Target == m.Target { // writing all rows anew does not remove keys without a row
 		m.Miss = old.Miss
 	}
 	s.mappings.set(c.Name, m)

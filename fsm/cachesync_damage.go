@@ -84,32 +84,32 @@ var damages = map[CauseCode]struct{ need, miss Damage }{
 	CauseRestored:         {need: OfUnknownChanges},
 }
 
-// Has reports whether the set has any of some members.
-func (d Damage) Has(members Damage) bool { return d&members != 0 }
+// HasAny reports whether the set has any of some members.
+func (d Damage) HasAny(members Damage) bool { return d&members != 0 }
 
 // IsRoutine reports whether the leader may delete its own values of rows that are gone, without a person's approval (G12). That takes
 // a proof that rows were deleted, and no cause that could have hidden rows. After DROP DATABASE, the statements that build the tables
 // again hide none, because there were none left.
 func (d Damage) IsRoutine() bool {
-	mayHideRows := d.Has(DamageUnproven) && !d.Has(DamageDropped)
-	return d.Has(DamageProven) && !mayHideRows && !d.Has(DamageOtherServer|DamageOlderKeys)
+	mayHideRows := d.HasAny(DamageUnproven) && !d.HasAny(DamageDropped)
+	return d.HasAny(DamageProven) && !mayHideRows && !d.HasAny(DamageOtherServer|DamageOlderKeys)
 }
 
 // IsOnlyFill reports whether somebody has added or changed the cache, and nothing else has happened.
 func (d Damage) IsOnlyFill() bool {
-	return d.Has(DamageRequested) && !d.Has(DamageMissed|DamageSpotted|DamageKeysAbsent|DamageEmptied)
+	return d.HasAny(DamageRequested) && !d.HasAny(DamageMissed|DamageSpotted|DamageKeysAbsent|DamageEmptied)
 }
 
 // gravity orders causes by how well they explain to a person what the repair does and asks.
 func (d Damage) gravity() int {
 	switch {
-	case d.Has(DamageDropped | DamageOtherServer):
+	case d.HasAny(DamageDropped | DamageOtherServer):
 		return 4
-	case d.Has(DamageMissed) && d.Has(DamageUnproven):
+	case d.HasAny(DamageMissed) && d.HasAny(DamageUnproven):
 		return 3
-	case d.Has(DamageMissed):
+	case d.HasAny(DamageMissed):
 		return 2
-	case d.Has(DamageStale):
+	case d.HasAny(DamageStale):
 		return 1
 	}
 	return 0
@@ -144,8 +144,8 @@ func (h Harm) Add(other Harm) Harm {
 	return h
 }
 
-// JoinCauses makes the state merge causes by their damage from now on. The leader logs it once the cluster has a cache, and every node
-// knows this command. Until then, the rules of old_needs.go apply.
+// JoinCauses makes the state merge causes by their damage from now on. The leader logs it once the cluster has a cache.
+// Until then, the rules of old_needs.go apply.
 type JoinCauses struct{}
 
 const ruleJoinsCauses = "joins_causes"

@@ -65,7 +65,7 @@ func (s *cachesync) keepComparison(end FinishReconciliation) {
 	if !p.Orphans && m.Compared != nil {
 		c.OrphansLeft, c.OrphansUnseen = m.Compared.OrphansLeft, m.Compared.OrphansUnseen
 	}
-	mayHaveOrphans := p.IsAutomatic() || m.Miss.Damage().Has(DamageOrphans)
+	mayHaveOrphans := p.IsAutomatic() || m.Miss.Damage().HasAny(DamageOrphans)
 	if blind && mayHaveOrphans {
 		c.OrphansUnseen = true
 	}
@@ -82,7 +82,7 @@ func (s *cachesync) keepComparison(end FinishReconciliation) {
 	if p.Mode == ReconciliationInvalidate && p.Orphans {
 		m.Misspelled = ""
 	}
-	if p.vouches() && (p.Orphans || blind || !m.Miss.Damage().Has(DamageOrphans)) {
+	if p.vouches() && (p.Orphans || blind || !m.Miss.Damage().HasAny(DamageOrphans)) {
 		m.Miss = m.Miss.after(p)
 	}
 	s.mappings.set(m.Name, m)

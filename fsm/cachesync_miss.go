@@ -52,7 +52,7 @@ func (s *cachesync) miss(mapping string, added Harm) {
 		return
 	}
 	if !s.JoinsCauses() {
-		s.oldMiss(mapping, added.Cause, added.Damage.Has(DamageOrphans))
+		s.oldMiss(mapping, added.Cause, added.Damage.HasAny(DamageOrphans))
 		return
 	}
 

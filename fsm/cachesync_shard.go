@@ -222,7 +222,7 @@ func (s *cachesync) judgeShards(before Mapping, found ObserveTable) Mapping {
 
 	// If the same migration has kept all rows and their keys, the shards that it makes fit again have kept theirs too.
 	fits := CauseShardFits.Cause().AsNeed()
-	keepsRows := found.needHarm().Damage.Has(DamageValues)
+	keepsRows := found.needHarm().Damage.HasAny(DamageValues)
 	if keepsRows {
 		fits.Damage = OfMigration
 	}

@@ -274,10 +274,7 @@ func (w *wire) key(fields uint64) *Key {
 
 func decodeCommand(kind Kind, body []byte) (Command, error) {
 	info := kinds[kind]
-	switch {
-	case info.decode == nil && kind&kindIgnorable != 0:
-		return ignored{Kind: kind}, nil
-	case info.decode == nil:
+	if info.decode == nil {
 		return nil, fmt.Errorf("unknown kind %d", kind)
 	}
 	c, err := info.decode(body)

@@ -97,8 +97,7 @@ func TestCodec_SaysWhichVersionHasWrittenAnEntry(t *testing.T) {
 	}{
 		"an older entry":         {versioned(logVersion - 1), ErrOlderLog},
 		"a newer entry":          {versioned(logVersion + 1), ErrNewerLog},
-		"another kind":           {JoinEntry(1, []EncodedOp{{byte(kindIgnorable - 1), 0, 0xa0}}), ErrNewerLog},
-		"another kind to ignore": {JoinEntry(1, []EncodedOp{{byte(kindIgnorable), 0, 0xa0}}), nil},
+		"another kind":           {JoinEntry(1, []EncodedOp{{0xff, 0, 0xa0}}), ErrNewerLog},
 		"another field of an op": {JoinEntry(1, []EncodedOp{binary.AppendUvarint([]byte{byte(kindTick)}, fieldsEnd)}), ErrNewerLog},
 		"another field":          {JoinEntry(1, []EncodedOp{append([]byte{byte(kindTick), 0}, added...)}), ErrNewerLog},
 		"half a joined request":  {JoinEntry(1, []EncodedOp{Op{Command: Tick{}, Key: &Key{Ops: 3}}.Encode(), tick}), ErrNewerLog},

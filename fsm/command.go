@@ -3,9 +3,6 @@ package fsm
 // Kind is the number of a command in the log. A number is never used again: a kind that is deleted leaves a gap.
 type Kind uint8
 
-// kindIgnorable marks kinds that an older node may skip; every other unknown kind halts it.
-const kindIgnorable Kind = 0x80
-
 // Command is one change of the state, as in the log. Implementations are plain structs of this package with integer
 // CBOR keys; the most frequent have a flat encoding (flatCommand). Each embeds a commandOf.
 type Command interface{ kind() Kind }
@@ -219,12 +216,6 @@ type Tick struct{}
 
 func (Tick) kind() Kind           { return kindTick }
 func (Tick) apply(*kernel) Result { return Result{} }
-
-// ignored stands for a command of a newer version that older versions may skip.
-type ignored struct{ Kind Kind }
-
-func (c ignored) kind() Kind         { return c.Kind }
-func (ignored) apply(*kernel) Result { return Result{} }
 
 // Code names the reason of a refusal, as in HTTP answers. Empty means applied.
 type Code string

@@ -1,16 +1,14 @@
 package fsm
 
-import "slices"
-
 const (
 	// Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields of rows.
 	// A node stops at what it does not know, so the leader logs an op only when the cluster uses the level of that op, which takes
 	// an operator's decision (see internal/cluster/replica/level.go). What happens in the background must also work without it.
-	Level = 13
+	Level = 14
 
 	// LevelMin is the level of the last release. A leader raises an older cluster to it before it logs anything else, so only what
 	// is newer needs the methods below. Replaying a log needs no level, because apply looks only at the fields of a command.
-	LevelMin = 12
+	LevelMin = 13
 )
 
 // extended is a command that is newer than LevelMin, or has such fields. A field is left out of the encoding while it is zero,
@@ -55,101 +53,4 @@ func levelIf(isSet bool) int {
 
 func (c PutCache) level() int { return c.Mapping.level() }
 
-func (c PutCache) reduced() Command {
-	c.Mapping = c.Mapping.withoutNewFields()
-	return c
-}
-
-func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin || c.Succession.hasNewFields()) }
-
-func (c PutMapping) reduced() Command { return c.withoutNewFields() }
-
-func (by *Succession) hasNewFields() bool {
-	if by == nil {
-		return false
-	}
-	hasReformatted := by.Residue != nil && len(by.Residue.Reformatted) > 0
-	return hasReformatted || by.Cleanup != nil || len(by.Gained) > 0
-}
-
-func (c PutMapping) withoutNewFields() PutMapping {
-	if !c.Succession.hasNewFields() {
-		return c
-	}
-
-	by := *c.Succession
-	by.Cleanup, by.Gained = nil, nil
-	if by.Residue != nil {
-		by.Residue = new(*by.Residue)
-		by.Residue.Reformatted = nil
-	}
-	c.Succession = &by
-	return c
-}
-
-func (c ApproveReconciliation) level() int { return levelIf(c.SharesKeys) }
-
-func (c ApproveReconciliation) reduced() Command {
-	c.SharesKeys = false
-	return c
-}
-
-func (JoinCauses) level() int { return Level }
-
-func (NoteWrites) level() int { return Level }
-
-func (HoldRollout) level() int { return Level }
-
-func (c NewRollout) level() int { return levelIf(c.HoldInDoubt) }
-
-func (c NewRollout) reduced() Command {
-	c.HoldInDoubt = false
-	return c
-}
-
-func (c CancelRollout) level() int { return levelIf(c.Instance != "") }
-
-func (c CancelRollout) reduced() Command {
-	c.Instance = ""
-	return c
-}
-
-func (c SettleEvents) level() int { return levelIf(c.Packs) }
-
-func (c SettleEvents) reduced() Command {
-	c.Packs = false
-	return c
-}
-
-func (c ObserveTable) level() int {
-	return levelIf(c.NeedDamage|c.MissDamage != 0 || c.Misspelled != nil || len(c.Gained) > 0)
-}
-
-func (c ObserveTable) reduced() Command {
-	c.Misspelled, c.Gained = nil, nil
-	return c.withOldFlags()
-}
-
-func (c CaptureChanges) level() int {
-	return levelIf(slices.ContainsFunc(c.Tables, func(t CapturedTable) bool { return t.Damage != 0 }))
-}
-
-func (c CaptureChanges) reduced() Command {
-	c.Tables = slices.Clone(c.Tables)
-	for i, t := range c.Tables {
-		c.Tables[i] = t.withOldFlags()
-	}
-	return c
-}
-
-func (c ObserveShards) level() int {
-	return levelIf(slices.ContainsFunc(c.Changes, func(change ShardChange) bool { return change.Damage != 0 }))
-}
-
-func (c ObserveShards) reduced() Command {
-	c.Changes = slices.Clone(c.Changes)
-	for i, change := range c.Changes {
-		c.Changes[i] = change.withOldFlags()
-	}
-	return c
-}
+func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin) }

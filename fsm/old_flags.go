@@ -1,7 +1,7 @@
 package fsm
 
 // Releases up to level 12 have flags where this one has a [Damage]. This file translates between the two: it reads the flags of their
-// rows and commands, and writes those of commands while an upgrade is not finished. No other code sets or reads these flags, apart
+// rows and commands, and gives flags to the commands that are applied before [JoinCauses]. No other code sets or reads these flags, apart
 // from the rules of old_needs.go.
 
 type oldNeedFlags struct {
@@ -111,7 +111,7 @@ func missHarmOf(cause Cause, hasDeletions bool) Harm {
 	return cause.Does(d)
 }
 
-// The next methods return the harm of a command, which may have been reduced for a node that had just joined.
+// The next methods return the harm of a command, which has only flags in an old log.
 
 func (c ObserveTable) needHarm() Harm {
 	switch {
@@ -150,12 +150,12 @@ func (c ShardChange) harm() Harm {
 }
 
 // keepsRows reports whether damage has the flag of that name.
-func (d Damage) keepsRows() bool { return d.Has(DamageValues) && !d.Has(DamageRowsGone) }
+func (d Damage) keepsRows() bool { return d.HasAny(DamageValues) && !d.HasAny(DamageRowsGone) }
 
 // The next methods return a command with flags in place of its damage. A command that has only flags stays as it is.
 
 func (c ObserveTable) withOldFlags() ObserveTable {
-	c.Overflow = c.Overflow || c.NeedDamage.IsRoutine() || c.MissDamage.Has(DamageOrphans)
+	c.Overflow = c.Overflow || c.NeedDamage.IsRoutine() || c.MissDamage.HasAny(DamageOrphans)
 	c.OnlyWrong = c.OnlyWrong || c.NeedDamage == OfWrongValues
 	c.KeepsRows = c.KeepsRows || c.NeedDamage.keepsRows()
 	c.NeedDamage, c.MissDamage = 0, 0
@@ -163,7 +163,7 @@ func (c ObserveTable) withOldFlags() ObserveTable {
 }
 
 func (t CapturedTable) withOldFlags() CapturedTable {
-	t.Dropped = t.Dropped || t.Damage.Has(DamageDropped)
+	t.Dropped = t.Dropped || t.Damage.HasAny(DamageDropped)
 	t.Routine = t.Routine || (t.Damage.IsRoutine() && !t.Dropped)
 	t.Surplus = t.Surplus || t.Damage == OfDroppedColumn
 	t.KeepsRows = t.KeepsRows || t.Damage.keepsRows()

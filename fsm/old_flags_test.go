@@ -7,17 +7,22 @@ import (
 
 var usualDamages = []Damage{OfUnknownChanges, OfDeletions, OfUpdates, OfMigration, OfDroppedColumn, OfDroppedDatabase}
 
+// levelOfFlags is the last level whose logs have flags in place of a damage.
+const levelOfFlags = 12
+
 // withCache returns a state with the cache t, and a function that applies a command as a cluster at some level logs it.
 func withCache(t *testing.T) (*State, func(level int, c Command)) {
 	s := New()
 	do := func(level int, c Command) {
 		t.Helper()
-		op := Op{Command: c}.For(level)
-		if results, _ := s.Apply(1, Entry{Now: s.Now() + 1, Ops: []Op{op}}); results[0].Refused() || op.Level() > level {
+		if captured, isCapture := c.(CaptureChanges); isCapture && level == levelOfFlags {
+			captured.Tables[0] = captured.Tables[0].withOldFlags()
+		}
+		if results, _ := s.Apply(1, Entry{Now: s.Now() + 1, Ops: []Op{{Command: c}}}); results[0].Refused() {
 			t.Fatalf("%T at level %d: %+v", c, level, results[0])
 		}
 	}
-	do(LevelMin, PutMapping{Name: "t", Source: "main", Target: "cache"})
+	do(levelOfFlags, PutMapping{Name: "t", Source: "main", Target: "cache"})
 	return s, do
 }
 
@@ -32,7 +37,7 @@ func TestDamage_OfACauseFromBeforeTheUpgradeJoinsThatOfALaterOne(t *testing.T) {
 	for _, first := range usualDamages {
 		for _, second := range usualDamages {
 			s, do := withCache(t)
-			do(LevelMin, capturedWith(s, first))
+			do(levelOfFlags, capturedWith(s, first))
 			if need, _ := s.NeedOf("t"); need.Joined != 0 || need.Damage() != first {
 				t.Fatalf("during an upgrade, %b is stored as %+v, want only flags with the same damage", first, need)
 			}
@@ -46,12 +51,12 @@ func TestDamage_OfACauseFromBeforeTheUpgradeJoinsThatOfALaterOne(t *testing.T) {
 	}
 }
 
-// A node that has just joined makes the leader reduce its commands for a moment.
+// Logs of level 13 have such a command if an older node had just joined.
 func TestDamage_OfAReducedCommandIsTheSame(t *testing.T) {
 	for _, damage := range usualDamages {
 		s, do := withCache(t)
 		do(Level, JoinCauses{})
-		do(LevelMin, capturedWith(s, damage))
+		do(levelOfFlags, capturedWith(s, damage))
 		if need, _ := s.NeedOf("t"); need.Joined != damage {
 			t.Errorf("got the damage %b, want %b", need.Joined, damage)
 		}

@@ -12,8 +12,8 @@ const doubt = "svc/h0 failed 20 of 20 requests on GET /"
 func (h *hosts) startJudged(level int, rules RolloutRules) {
 	rules.Services, rules.Intent = []string{"svc"}, RolloutRestart
 	command := started(rules)
-	command.JudgeErrors = true
-	h.rollout = must(h.t, h.State, Op{Command: command}.For(level).Command).Rollout.ID
+	command.JudgeErrors, command.HoldInDoubt = true, level > levelOfFlags
+	h.rollout = must(h.t, h.State, command).Rollout.ID
 }
 
 func (h *hosts) hold(doubt string) { h.do(HoldRollout{ID: h.rollout, Service: "svc", Doubt: doubt}) }
@@ -26,7 +26,10 @@ func (h *hosts) replace(host int) {
 
 func (h *hosts) condemn(level, host int) {
 	verdict := CancelRollout{ID: h.rollout, Reason: doubt, Failed: true, ForErrors: true, Instance: h.current[host]}
-	h.do(Op{Command: verdict}.For(level).Command)
+	if level == levelOfFlags {
+		verdict.Instance = ""
+	}
+	h.do(verdict)
 }
 
 func TestHold_KeepsFurtherInstancesFromStoppingUntilItEnds(t *testing.T) {
@@ -125,7 +128,7 @@ func TestRetry_OfACondemnedReleaseTakesNoFurtherGoodInstance(t *testing.T) {
 func TestRetry_LeavesTheInstancesOfItsReleaseAloneUnlessTheyWereCondemned(t *testing.T) {
 	t.Parallel()
 	for name, play := range map[string]func(*hosts){
-		"an old log":      func(h *hosts) { h.condemn(LevelMin, 0); h.startJudged(LevelMin, RolloutRules{Release: "v2"}) },
+		"an old log":      func(h *hosts) { h.condemn(levelOfFlags, 0); h.startJudged(levelOfFlags, RolloutRules{Release: "v2"}) },
 		"a cancellation":  func(h *hosts) { h.do(CancelRollout{ID: h.rollout}); h.startJudged(Level, RolloutRules{Release: "v2"}) },
 		"--ignore-errors": func(h *hosts) { h.condemn(Level, 0); h.startAnother(RolloutRules{Release: "v2"}) },
 	} {

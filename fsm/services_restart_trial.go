@@ -13,7 +13,6 @@ type Trial struct {
 	Rollout uint64
 	IsNew   bool
 
-	MayHold   bool   // the rollout can wait for a doubt, which it cannot if it was created before an upgrade was finished
 	HeldUntil uint64 // cluster time; 0 without a hold
 
 	// The other fields are set only for a new instance.
@@ -29,12 +28,6 @@ func (s *services) JudgesErrors(service string) bool {
 	return p.JudgesErrors && p.Steps[p.Step].Service == service && p.Steps[p.Step].Begun
 }
 
-// JudgesRoutes reports whether such a rollout compares each route. That raises more doubts, so it must be able to wait for them.
-func (s *services) JudgesRoutes(service string) bool {
-	p, _ := s.rollouts.get(s.working[service])
-	return p.HoldsInDoubt && s.JudgesErrors(service)
-}
-
 // TrialOf returns the part of an instance in a rollout. It returns false if the instance has none.
 func (s *services) TrialOf(v Instance) (Trial, bool) {
 	if !s.JudgesErrors(v.Service) || !v.getsTraffic() {
@@ -42,7 +35,7 @@ func (s *services) TrialOf(v Instance) (Trial, bool) {
 	}
 	p, _ := s.rollouts.get(s.working[v.Service])
 	step := &p.Steps[p.Step]
-	trial := Trial{Rollout: p.ID, MayHold: p.HoldsInDoubt, HeldUntil: step.Progress.HeldUntil}
+	trial := Trial{Rollout: p.ID, HeldUntil: step.Progress.HeldUntil}
 	if p.isOutdated(step, &v) {
 		return trial, true
 	}

@@ -184,7 +184,7 @@ func (s *Server) leaseOf(k *keepalive, wantedBy string) (*answer[api.InstanceLea
 		out.Body.ReportWithinMs = errorrate.ReportWithinMs(now.State, v.Service)
 		out.Body.ReportHung, out.Body.ReportJobs = true, true
 		out.Body.Jobs = k.laterRuns
-		out.Body.ReportRoutes = now.JudgesRoutes(v.Service)
+		out.Body.ReportRoutes = now.JudgesErrors(v.Service)
 		if v.KillAt != 0 {
 			out.Body.KillInMs = max(1, now.until(v.KillAt))
 		}

@@ -67,9 +67,6 @@ type Evidence struct {
 	Since, Now int64 // the seconds in which it has served
 	New        Routes
 	Former     *Baseline
-
-	// IsUrgent means that the rollout cannot wait, so that seven seconds of errors are enough for a verdict.
-	IsUrgent bool
 }
 
 // Verdict is the result of [Judge].
@@ -180,7 +177,7 @@ func (e Evidence) judgeErrors(route string, own Series, former *usual, formerRat
 		return Verdict{}
 	}
 
-	hasLasted := e.IsUrgent || s.late > lateWeight || (isEjected && e.Now-s.since >= ejectedSeconds)
+	hasLasted := s.late > lateWeight || (isEjected && e.Now-s.since >= ejectedSeconds)
 	return Verdict{IsInDoubt: true, IsWorse: s.weight > verdictWeight && hasLasted, Route: route,
 		New: own.since(s.since).total(), Former: former.between(s.since, e.Now)}
 }
@@ -210,24 +207,18 @@ func (e Evidence) weighSeconds(own Series, former *usual, formerRateMin float64)
 		if !isComparable {
 			continue
 		}
-		if !e.IsUrgent {
-			formerRate = max(formerRate, formerRateMin, former.rateWithoutSuccesses(second, ownRequests, ownErrors))
-		}
-		s.add(second, count, weigh(count, formerRate), e.IsUrgent)
+		formerRate = max(formerRate, formerRateMin, former.rateWithoutSuccesses(second, ownRequests, ownErrors))
+		s.add(second, count, weigh(count, formerRate))
 	}
 	return s
 }
 
-func (s *spell) add(second int64, count Count, weight float64, isUrgent bool) {
+func (s *spell) add(second int64, count Count, weight float64) {
 	if s.weight == 0 {
 		*s = spell{since: second}
 	}
 
-	// A verdict that needs only seven seconds must forget a burst at once, or two of them would be enough.
-	weight = min(weight, secondWeightMax)
-	if !isUrgent {
-		weight = max(weight, -secondWeightMax)
-	}
+	weight = min(max(weight, -secondWeightMax), secondWeightMax)
 	s.weight = min(max(0, s.weight+weight), weightMax)
 	if second-s.since >= patienceSeconds {
 		s.late = min(max(0, s.late+weight), weightMax)

@@ -121,9 +121,9 @@ func (l *Ledger) judge(now int64, s *step, id string, trial fsm.Trial) Verdict {
 
 	// Routes are compared only if both releases report them. The totals mean the same in every program.
 	own := entry(&l.instances, id)
-	byRoute := trial.MayHold && own.routes != nil && slices.ContainsFunc(serving, func(other *instance) bool { return other.routes != nil })
+	byRoute := own.routes != nil && slices.ContainsFunc(serving, func(other *instance) bool { return other.routes != nil })
 
-	if s.baselineAt != now {
+	if s.baselines == nil || s.baselineAt != now {
 		s.baselines, s.baselineAt = map[bool]*Baseline{}, now
 	}
 	since := int64(trial.Since / 1000)
@@ -134,7 +134,7 @@ func (l *Ledger) judge(now int64, s *step, id string, trial fsm.Trial) Verdict {
 			s.baselines[byRoute] = NewBaseline(comparedOf(serving, byRoute), comparedOf(stopped, byRoute))
 		}
 
-		verdict := Judge(Evidence{Since: since, Now: now, New: own.compared(byRoute), Former: s.baselines[byRoute], IsUrgent: !trial.MayHold})
+		verdict := Judge(Evidence{Since: since, Now: now, New: own.compared(byRoute), Former: s.baselines[byRoute]})
 		s.isJudged = s.isJudged || verdict.IsJudged
 		return verdict
 	}
@@ -178,7 +178,7 @@ func (s *step) decide(nowMs uint64, verdict Verdict, trial fsm.Trial) Action {
 		s.doubtEnd = now + doubtSeconds
 	}
 
-	shouldHold := trial.MayHold && now < min(s.doubtEnd, s.doubtSince+holdSecondsMax)
+	shouldHold := now < min(s.doubtEnd, s.doubtSince+holdSecondsMax)
 	needsRenewal := trial.HeldUntil < nowMs+fsm.HoldMs/2
 	isOwnHold := trial.HeldUntil != 0 && s.doubtEnd != 0 // that of a former leader lasts until this one has had time to judge
 	switch {
@@ -206,7 +206,7 @@ func (l *Ledger) sweep(state *fsm.State, now int64) {
 	})
 	maps.DeleteFunc(l.services, func(_ string, s *Series) bool { return now-s.Last > api.CountedSecondsMax })
 	maps.DeleteFunc(l.steps, func(key stepKey, s *step) bool {
-		s.baselines, s.baselineAt = nil, 0
+		s.baselines = nil
 		_, exists := state.Rollout(key.rollout)
 		return !exists
 	})

@@ -144,23 +144,9 @@ func TestStep_EndsAHoldAfterAMinuteWithoutAVerdict(t *testing.T) {
 	var s step
 	for second := uint64(100); second < 170; second++ {
 		want := map[bool]Action{true: Hold, false: Release}[second < 160]
-		if got := s.decide(1000*second, Verdict{IsInDoubt: true}, fsm.Trial{MayHold: true, HeldUntil: 1}); got != want {
+		if got := s.decide(1000*second, Verdict{IsInDoubt: true}, fsm.Trial{HeldUntil: 1}); got != want {
 			t.Fatalf("after %d s, the action is %d, want %d", second-100, got, want)
 		}
-	}
-}
-
-func TestLedger_FailsAfterSevenSecondsIfTheRolloutCannotBeHeld(t *testing.T) {
-	f := newFleet(t, "a", "b", "c")
-	f.serve(30)
-	command := fsm.RolloutOf(fsm.RolloutRules{Intent: fsm.RolloutRestart, Services: []string{"web"}, Canary: 1, ObserveMs: 600_000})
-	command.Start, command.JudgeErrors = true, true
-	f.rollout = f.log.Must(t, fsm.Op{Command: command}.For(fsm.LevelMin).Command).Rollout.ID
-	f.replace("a-1", "a-2", "v2", 10)
-	f.makeReady("a-2")
-
-	if early, late := f.serve(6), f.serve(2); early || !late || f.isHeld() {
-		t.Errorf("worse is %t after 6 s and %t after 8 s, and held is %t; want a verdict between them without a hold", early, late, f.isHeld())
 	}
 }
 
@@ -274,5 +260,12 @@ func TestLedger_ExcusesTheErrorsOfAClientThatComesFromAStoppedInstance(t *testin
 	delete(f.failed, "b-1")
 	if f.failed["a-2"] = 4; f.serve(60) {
 		t.Error("an instance is worse for the errors that a stopped one has had")
+	}
+}
+
+func TestLedger_JudgesInTheFirstSecondOfACluster(t *testing.T) {
+	t.Parallel()
+	if got := new(Ledger).judge(0, &step{}, "new", fsm.Trial{IsNew: true}); got != (Verdict{}) {
+		t.Errorf("got %+v without any request, want no verdict", got)
 	}
 }

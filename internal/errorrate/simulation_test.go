@@ -128,7 +128,7 @@ func (s *simulation) pass(seconds int) (hasFailed bool) {
 		for _, p := range s.started {
 			p.serve(s.now-1, sharedShare)
 			verdict := Judge(Evidence{Since: p.since, Now: s.now, New: p.counted, Former: baseline})
-			switch s.step.decide(uint64(1000*s.now), verdict, fsm.Trial{MayHold: true, HeldUntil: 1}) {
+			switch s.step.decide(uint64(1000*s.now), verdict, fsm.Trial{HeldUntil: 1}) {
 			case Fail:
 				return true
 			case Hold:

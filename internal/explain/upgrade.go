@@ -7,11 +7,7 @@ import (
 // AwaitingUpgrade returns what is different while an upgrade is not finished. Add a sentence here when something in the background
 // begins to depend on a new command or field.
 func AwaitingUpgrade() []string {
-	return []string{
-		"If a second cause comes before the repair of a cache has ended, the repair may ask a needless question, or overlook keys of deleted rows.",
-		"If you confirm a new format for hashes in mode write_through_if_present, those with the former one are deleted whole.",
-		"A new leader does not know of a misspelled key without an expiry until its own scan has met that key.",
-	}
+	return nil
 }
 
 // Upgrade returns a cause if an upgrade is not finished.

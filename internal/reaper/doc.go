@@ -18,7 +18,7 @@
 //	D1 The leader kills a connection by itself only in two cases. Either it was reported by an instance that is lost,
 //	   forced or past the deadline of its transactions, by no living instance, and the server has been up since the
 //	   report. Or the policy is all, the transaction is long, and its user is on the list.
-//	   The first case spares a transaction that a later phase of the drain, such as flush, may have begun.
+//	   In the first case, only the connections that the instance has cut off count, so a flush keeps its transaction.
 //	   (TestPolicy_EndsOnlyWhatIsSurelyOwnedByWhoMustNotHaveIt,
 //	   TestReap_ThreadThatAnotherConnectionGotSinceIsNotEnded,
 //	   TestReap_ProcessThatRegisteredAnewKeepsItsConnections)

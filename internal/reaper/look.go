@@ -50,7 +50,7 @@ func (w *watcher) take(ctx context.Context, reading mysql.Reading, instances []f
 		return err
 	}
 	now := w.task.Log.Now()
-	claims := w.roster.claims(w.name, reading.Issuer, threadsOf(reading), now)
+	claims := w.roster.claims(w.name, reading.Issuer, threadsOf(reading))
 	w.track(reading, claims)
 	w.noteLosses(instances)
 	if err := w.lookUp(ctx); err != nil {

@@ -82,9 +82,6 @@ func (w *watcher) toEnd(t *tracked, cause string) verdict {
 	return v
 }
 
-// phaseReportLag is how long a phase may have run before its report is in the log.
-const phaseReportLag = time.Second
-
 // doubt returns why the transaction may not be one that its instance has left behind, or "".
 func (w *watcher) doubt(t *tracked, reading mysql.Reading, now uint64) string {
 	if doubt := w.doubtConnection(t.claim, reading, now); doubt != "" {
@@ -94,8 +91,6 @@ func (w *watcher) doubt(t *tracked, reading mysql.Reading, now uint64) string {
 	ended := millis(now, t.claim.endedAt)
 	unwitnessed := !t.claim.proved && t.claim.reportedAt < w.lifeSince
 	switch {
-	case t.claim.flushingSince != 0 && t.Age <= millis(now, t.claim.flushingSince)+rounding+phaseReportLag:
-		return "it may belong to a task of a later phase, such as a flush"
 	case t.claim.endedAt == 0:
 	case (t.claim.lost || unwitnessed) && t.Age+2*rounding < ended:
 		return "it began after its instance had ended"

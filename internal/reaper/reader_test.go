@@ -144,12 +144,12 @@ func TestWatch_ReapingLooksAtTheStateAnew(t *testing.T) {
 	log.report(t, m, source, 5)
 	w, _ := watcherOf(t, log, &scripted{}, nil)
 	w.roster.changed = make(chan struct{}) // it is never closed
-	if c := w.roster.claims(source, "", map[uint64]bool{5: true}, log.Now())[5]; c.doom != "" {
+	if c := w.roster.claims(source, "", map[uint64]bool{5: true})[5]; c.doom != "" {
 		t.Fatalf("%+v", c)
 	}
 	log.lose(t, m)
 	w.reap(m.id, func() {})
-	if c := w.roster.claims(source, "", map[uint64]bool{5: true}, log.Now())[5]; c.doom == "" {
+	if c := w.roster.claims(source, "", map[uint64]bool{5: true})[5]; c.doom == "" {
 		t.Errorf("%+v", c)
 	}
 }
@@ -290,12 +290,12 @@ func TestRoster_LivingClaimCountsMostThenTheLatest(t *testing.T) {
 	changed, stop := log.Watch("instances", "")
 	defer stop()
 	r := &roster{log: log, changed: changed}
-	got := r.claims(source, "", map[uint64]bool{1: true, 2: true, 3: true, 5: true}, log.Now())
+	got := r.claims(source, "", map[uint64]bool{1: true, 2: true, 3: true, 5: true})
 	if got[1].instance != late.id || got[2].instance != alive.id || got[3].instance != alive.id || len(got) != 3 {
 		t.Errorf("%+v", got)
 	}
 	log.lose(t, alive)
-	if got := r.claims(source, "", map[uint64]bool{2: true}, log.Now()); got[2].doom == "" {
+	if got := r.claims(source, "", map[uint64]bool{2: true}); got[2].doom == "" {
 		t.Errorf("after a change: %+v", got)
 	}
 }

@@ -25,7 +25,6 @@ type claim struct {
 	doom           string // why its transactions must be killed; empty if it may have them
 	reportedAt     uint64 // cluster time
 	endedAt        uint64 // 0 while it is alive
-	flushingSince  uint64 // cluster time from which its transactions are spared; 0 if none is
 	proved         bool   // its id was issued by this server, since its last start
 	foreign        bool   // its id was issued by another server, or before the last start
 	lost           bool   // its lease has ended, and its process may serve on
@@ -58,16 +57,16 @@ func (r *roster) instances() []fsm.Instance {
 
 // claims returns the instances that reported connections of a source. If several reported the same one, a living
 // instance takes precedence: a process that registered again reports the connections of its lost incarnation.
-func (r *roster) claims(source, issuer string, threads map[uint64]bool, now uint64) map[uint64]claim {
+func (r *roster) claims(source, issuer string, threads map[uint64]bool) map[uint64]claim {
 	found := map[uint64]claim{}
 	for _, v := range r.instances() {
 		for i, reported := range v.Connections {
 			if reported.Source != source {
 				continue
 			}
-			c := claim{instance: v.ID, name: v.Name, flushingSince: flushingSince(v, now), endedAt: v.EndedAt, lost: v.State == fsm.InstanceLost, reaped: v.EndedAt != 0 && !v.Unreaped}
+			c := claim{instance: v.ID, name: v.Name, endedAt: v.EndedAt, lost: v.State == fsm.InstanceLost, reaped: v.EndedAt != 0 && !v.Unreaped}
 			for n, id := range reported.IDs {
-				c.doom = doom(v, source, id, now)
+				c.doom = doom(v, source, id)
 				by, since := v.OriginOf(i, n)
 				c.reportedAt, c.proved, c.foreign = since, by != "" && by == issuer, by != "" && by != issuer
 				if c.foreign && c.doom == "" {
@@ -93,30 +92,16 @@ func (c claim) beats(other claim) bool {
 }
 
 // doom returns why the transaction on a connection of an instance must be killed, or "".
-func doom(v fsm.Instance, source string, id, now uint64) string {
-	// An older SDK does not report which connections it has cut off, so any of them may be.
+func doom(v fsm.Instance, source string, id uint64) string {
 	hasConnection := func(c fsm.Connections) bool { return c.Source == source && slices.Contains(c.IDs, id) }
-	mayBeCutOff := len(v.CutOff) == 0 || slices.ContainsFunc(v.CutOff, hasConnection)
 
 	switch {
 	case v.State == fsm.InstanceLost || v.State == fsm.InstanceForced:
 		return fmt.Sprintf("its instance %s is %s", v.Name, v.State)
-	case v.TransactionsOverdue(now) && mayBeCutOff:
+	case v.TransactionsOverdue() && slices.ContainsFunc(v.CutOff, hasConnection):
 		return fmt.Sprintf("its instance %s drains and is past the deadline of its transactions", v.Name)
 	}
 	return ""
-}
-
-// flushingSince returns the cluster time from which a transaction may belong to a flush, for a draining instance that does not
-// report which connections it has cut off. Otherwise it returns 0.
-func flushingSince(v fsm.Instance, now uint64) uint64 {
-	switch {
-	case !v.TransactionsOverdue(now) || len(v.CutOff) > 0:
-		return 0
-	case len(v.Notes) > 0: // it has given up some work, which may go on in MySQL and block the flush
-		return v.PhaseSince
-	}
-	return v.GrantedAt // the report of the phase may have been logged long after the flush began
 }
 
 // forget makes the next call read the state again.

@@ -30,7 +30,6 @@ func TestWatch_DrainPastItsTransactionsLosesOnlyThoseThatItHasCutOff(t *testing.
 		t.Fatalf("got %d killed transactions while the instance waits for them, want none", killed)
 	}
 
-	// To the leader, a flush looks as old as this if its report was held up.
 	cutOff := []fsm.Connections{{Source: source, IDs: []uint64{c.thread}}}
 	w.log.Must(t, fsm.ReportPhase{ID: m.id, Incarnation: m.incarnation, Phase: "flush", Seq: 2, CutOff: cutOff})
 	harness.Until(w, "ended", func() bool { return task.Status().Sources[0].Killed > 0 })

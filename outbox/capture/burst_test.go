@@ -65,7 +65,7 @@ func TestDDL_ColumnThatComesBackMisleadsANewReaderOnlyAboutEarlierRows(t *testin
 			w.expectNeeds("items", "ALTER for table items")
 
 			w.log.View(func(s *fsm.State) {
-				if need, _ := s.NeedOf("items"); need.Damage().Has(fsm.DamageRowsGone) != (first == update) {
+				if need, _ := s.NeedOf("items"); need.Damage().HasAny(fsm.DamageRowsGone) != (first == update) {
 					t.Errorf("got the need %+v, want one that has lost no row: %t", need, first != update)
 				}
 			})

@@ -154,7 +154,7 @@ func TestCapture_StuckMappingGetsAReconciliationAndOthersGoOn(t *testing.T) {
 		w.log.View(func(s *fsm.State) {
 			need, _ := s.NeedOf("stuck")
 			m, _ := s.Mapping("stuck")
-			marked = need.Damage().IsRoutine() && m.Miss.Damage().Has(fsm.DamageOrphans)
+			marked = need.Damage().IsRoutine() && m.Miss.Damage().HasAny(fsm.DamageOrphans)
 		})
 		return marked
 	})

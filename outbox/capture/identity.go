@@ -217,11 +217,11 @@ func (s *session) needsOf(b binlog.Batch) map[string]fsm.Harm {
 // withHiddenRestore adds the doubt that a table was restored outside the log. That is no reason to ask about keys without a row. But if
 // there are many, no cascade may take them for its own. A TRUNCATE or a dropped partition is taken at its word.
 func withHiddenRestore(known fsm.Harm, why fsm.Cause) fsm.Harm {
-	if known.Damage.Has(fsm.DamageByStatement) {
+	if known.Damage.HasAny(fsm.DamageByStatement) {
 		return known
 	}
 
-	isExplained := known.Damage.Has(fsm.DamageValues) && known.Damage.Has(fsm.DamageMissed)
+	isExplained := known.Damage.HasAny(fsm.DamageValues) && known.Damage.HasAny(fsm.DamageMissed)
 	if isExplained { // the migration is the better cause to show
 		why = known.Cause
 	}

@@ -229,7 +229,7 @@ func TestParents_ThatAreTooManyToWaitForCauseARepairThatSparesOrphans(t *testing
 	w.exec("UPDATE users SET name = 'Ada'")
 	w.expectNeeds("articles", "delivered too slowly")
 	w.log.View(func(s *fsm.State) {
-		if need, isNeeded := s.NeedOf("articles"); !isNeeded || need.Damage().Has(fsm.DamageRowsGone) {
+		if need, isNeeded := s.NeedOf("articles"); !isNeeded || need.Damage().HasAny(fsm.DamageRowsGone) {
 			t.Errorf("the need %+v lets a repair delete keys without a row", need)
 		}
 	})

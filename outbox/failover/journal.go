@@ -64,12 +64,12 @@ func (j *Journal) Propose(ctx context.Context, ops ...fsm.Op) ([]fsm.Result, err
 func (j *Journal) notes() (notes []fsm.Op, counts map[string]uint64) {
 	for _, target := range j.Targets {
 		count, _ := j.count(target)
-		note := fsm.NoteWrites{Target: target}
-		if j.covers(target, count) || j.Level() < (fsm.Op{Command: note}).Level() { // the command would finish an upgrade
+		if j.covers(target, count) {
 			continue
 		}
 
 		// The writes have ended, and no marker has this revision yet. So a server whose marker has it has those writes too.
+		note := fsm.NoteWrites{Target: target}
 		j.View(func(s *fsm.State) { note.Revision = max(s.Revision(), requiredRevision(s, target)) + 1 })
 		j.update(target, func(x *journaled) {
 			note.Revision = max(note.Revision, x.promised+1)
@@ -152,8 +152,8 @@ func requiredRevision(s *fsm.State, target string) uint64 {
 	return lastWritten(s)
 }
 
-// lastWritten returns the revision of the last entry that may have followed writes to any target. It stands in for the journal until an
-// upgrade is finished. Rows that are delivered without events only move the position in a binary log, or the cursor of a fill or a fan-out.
+// lastWritten returns the revision of the last entry that may have followed writes to any target. It stands in for the journal of a target
+// that has none yet, as in an old data folder. Rows that are delivered without events only move the position in a binary log, or the cursor of a fill or a fan-out.
 func lastWritten(s *fsm.State) uint64 {
 	return max(s.Modified("events"), s.Modified("positions"), s.Modified("reconciliations"), s.Modified("fan_outs"), s.Modified("repeat_batches"))
 }

@@ -37,7 +37,7 @@ func (m *mover) noteTable(ctx context.Context, isMissing bool) error {
 	m.task.Log.View(func(s *fsm.State) {
 		for _, record := range usersOfTable(s, m.name) {
 			need, _ := s.NeedOf(record.Name)
-			awaitsReturn := record.Miss.Damage().Has(fsm.DamageOutbox) && !need.Damage().Has(fsm.DamageOutbox)
+			awaitsReturn := record.Miss.Damage().HasAny(fsm.DamageOutbox) && !need.Damage().HasAny(fsm.DamageOutbox)
 			hadTable := record.HadOutbox || m.table.isKnown
 			if mapping.SpecOf(record.Spec).Way == mapping.WayTrigger {
 				hadTable = record.Origin != "" // the table comes with the triggers

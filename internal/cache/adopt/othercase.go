@@ -183,11 +183,7 @@ func (w *watch) logMisspelled(ctx context.Context, keys []string) {
 		return
 	}
 
-	command := observe.Misspelled(w.record, key)
-	if w.Log.Level() < (fsm.Op{Command: command}).Level() { // an upgrade is not finished
-		return
-	}
-	_, _ = leader.Propose(ctx, w.Log, proposeWithin, command) // after a failure, the next look finds the same difference
+	_, _ = leader.Propose(ctx, w.Log, proposeWithin, observe.Misspelled(w.record, key)) // after a failure, the next look finds the same difference
 }
 
 // misspelledAmong returns the fates of those keys that spell a row in another way, and count. absences has the empty results among

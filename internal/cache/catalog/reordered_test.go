@@ -58,7 +58,7 @@ func TestColumns_ThatChangedPlacesUnwatchedMayHaveHiddenADeletion(t *testing.T) 
 
 		log.View(func(s *fsm.State) {
 			need, isNeeded := s.NeedOf("t")
-			if got := isNeeded && need.Damage().Has(fsm.DamageRowsGone); got != c.mayLose {
+			if got := isNeeded && need.Damage().HasAny(fsm.DamageRowsGone); got != c.mayLose {
 				t.Errorf("%+v: got the need %+v, want one for lost rows: %t", c, need, c.mayLose)
 			}
 		})

@@ -312,7 +312,7 @@ func (c *TableChecks) compare(ctx context.Context, record fsm.Mapping) (*fsm.Obs
 			harm = fsm.CauseReactivated.Cause().AsNeed()
 		}
 	}
-	if !harm.Damage.Has(fsm.DamageRowsGone) && c.mayHaveMisread(record.Name, spec, was, is) {
+	if !harm.Damage.HasAny(fsm.DamageRowsGone) && c.mayHaveMisread(record.Name, spec, was, is) {
 		harm = causeReordered.AsNeed()
 	}
 

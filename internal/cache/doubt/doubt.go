@@ -28,7 +28,7 @@ func recordOf(s *fsm.State, m fsm.Mapping) Record {
 // IsInDoubt reports whether the state has a gap or an unrepaired finding of a cache, which a reconciliation of its whole table ends.
 func IsInDoubt(s *fsm.State, m fsm.Mapping) bool {
 	r := recordOf(s, m)
-	hasGap := m.Miss.Damage().Has(fsm.DamageMissed | fsm.DamageOrphansLeft)
+	hasGap := m.Miss.Damage().HasAny(fsm.DamageMissed | fsm.DamageOrphansLeft)
 	return hasGap || m.Spotted != nil || LeftUnrepaired(m.Compared, r.Spec) || r.AbandonedWrongKeys()
 }
 
@@ -118,7 +118,7 @@ func InheritedMiss(s *fsm.State, m fsm.Mapping) *fsm.InheritedMiss {
 
 	switch {
 	case m.Miss != nil:
-		return &fsm.InheritedMiss{Cause: m.Miss.Cause, Orphans: m.Miss.Damage().Has(fsm.DamageOrphans)}
+		return &fsm.InheritedMiss{Cause: m.Miss.Cause, Orphans: m.Miss.Damage().HasAny(fsm.DamageOrphans)}
 	case compared && (m.Compared.OrphansLeft > 0 || m.Compared.OrphansUnseen), spotted && m.Spotted.Class == spot.ClassOrphan:
 		return InheritedOrphans()
 	case r.LeavesOrphans(r.Abandoned), interrupted && r.LeavesOrphans(r.Unfinished):

@@ -26,10 +26,10 @@ func KeysLeftOut(log leader.Log, name string) (command fsm.Command) {
 }
 
 // LacksKeys reports whether keys of a cache were left out for lack of memory.
-func LacksKeys(m fsm.Mapping) bool { return m.Miss.Damage().Has(fsm.DamageKeysAbsent) }
+func LacksKeys(m fsm.Mapping) bool { return m.Miss.Damage().HasAny(fsm.DamageKeysAbsent) }
 
 // HasMissedChanges reports whether a change of a cache was given up.
-func HasMissedChanges(m fsm.Mapping) bool { return m.Miss.Damage().Has(fsm.DamageMissed) }
+func HasMissedChanges(m fsm.Mapping) bool { return m.Miss.Damage().HasAny(fsm.DamageMissed) }
 
 const shownKeyBytesMax = 80
 

@@ -24,7 +24,7 @@ func NextOccasion(s *fsm.State, name string) orphan.Occasion {
 	m, _ := s.Mapping(name)
 	need, _ := s.NeedOf(name)
 
-	if m.Miss != nil || need.Damage().Has(fsm.DamageRowsGone) {
+	if m.Miss != nil || need.Damage().HasAny(fsm.DamageRowsGone) {
 		return orphan.MissedChanges
 	}
 	return orphan.Routine
@@ -56,11 +56,11 @@ func InheritedOrphans() *fsm.InheritedMiss {
 }
 
 // HasOrphansLeft reports whether a cache has the gap of [OrphansLeft].
-func HasOrphansLeft(m fsm.Mapping) bool { return m.Miss.Damage().Has(fsm.DamageOrphansLeft) }
+func HasOrphansLeft(m fsm.Mapping) bool { return m.Miss.Damage().HasAny(fsm.DamageOrphansLeft) }
 
 // FollowsMissedChanges reports whether a reconciliation runs because its cache may have missed changes, and so also deletions.
 func FollowsMissedChanges(p fsm.Reconciliation, m fsm.Mapping) bool {
-	return p.Damage().Has(fsm.DamageMissed|fsm.DamageSpotted) || m.Miss.Damage().Has(fsm.DamageMissed|fsm.DamageOrphans)
+	return p.Damage().HasAny(fsm.DamageMissed|fsm.DamageSpotted) || m.Miss.Damage().HasAny(fsm.DamageMissed|fsm.DamageOrphans)
 }
 
 // orphansWithoutApprovalMax limits the keys that the repair of a write-through cache deletes without a person.
@@ -70,7 +70,7 @@ const orphansWithoutApprovalMax = 1_000
 // has lost most of its rows, its table may have been truncated by mistake, or its source may be the wrong database.
 func MissedFewDeletions(p fsm.Reconciliation, m fsm.Mapping) bool {
 	damage := p.Damage()
-	hasMissed := damage.Has(fsm.DamageMissed) || (!damage.Has(fsm.DamageSpotted) && FollowsMissedChanges(p, m))
-	missedChanges := p.IsAutomatic() && hasMissed && !damage.Has(fsm.DamageOlderKeys) && p.Shards == ""
+	hasMissed := damage.HasAny(fsm.DamageMissed) || (!damage.HasAny(fsm.DamageSpotted) && FollowsMissedChanges(p, m))
+	missedChanges := p.IsAutomatic() && hasMissed && !damage.HasAny(fsm.DamageOlderKeys) && p.Shards == ""
 	return missedChanges && p.Keys.Orphan <= min(orphansWithoutApprovalMax, p.Keys.Matched/2)
 }

@@ -170,7 +170,7 @@ func (f *Facts) mayHaveOldKeys() bool {
 	need, needed := f.State.NeedOf(f.Mapping.Name)
 	last := f.Mapping.Compared
 	wereRemoved := last != nil && (!f.Spec.HasValues() || last.Unchecked.Keys > 0)
-	removed := (needed && need.Damage().Has(fsm.DamageUnreadable)) || wereRemoved
+	removed := (needed && need.Damage().HasAny(fsm.DamageUnreadable)) || wereRemoved
 
 	f.State.Reconciliations(f.Mapping.Revision, func(p fsm.Reconciliation) bool {
 		removesAll := p.Mapping == f.Mapping.Name && p.Mode == fsm.ReconciliationInvalidate && p.IsWhole()

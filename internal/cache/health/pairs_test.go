@@ -193,7 +193,7 @@ func planAfter(t *testing.T, mode mapping.Mode, duringRepair bool, causes ...kin
 		"takes left keys for wrong": mode == mapping.WriteThrough && doubt.FollowsMissedChanges(p, b.record()),
 		"removes unreadable values": p.Mode == fsm.ReconciliationInvalidate,
 		"doubts keys without a row": mode == mapping.Invalidate && doubt.OccasionOf(b.state, p) == orphan.MissedChanges,
-		"removes other spellings":   mode == mapping.Invalidate && need.Damage().Has(fsm.DamageValues),
+		"removes other spellings":   mode == mapping.Invalidate && need.Damage().HasAny(fsm.DamageValues),
 		"waits for changes to flow": need.Fill != 0,
 	}
 
@@ -272,7 +272,7 @@ func TestCauses_TogetherHaveTheDutiesOfEachAndNoOthers(t *testing.T) {
 // gapDuties returns what the gaps of a cache make the leader do and say.
 func gapDuties(m fsm.Mapping) (duties [5]bool) {
 	return [...]bool{doubt.HasMissedChanges(m), doubt.LacksKeys(m), doubt.HasOrphansLeft(m),
-		m.Miss.Damage().Has(fsm.DamageOrphans), m.Miss.Damage().Has(fsm.DamageOutbox)}
+		m.Miss.Damage().HasAny(fsm.DamageOrphans), m.Miss.Damage().HasAny(fsm.DamageOutbox)}
 }
 
 func gapDutiesOfEach(t *testing.T, gaps []kindOfCause) (all [5]bool) {

@@ -48,7 +48,7 @@ func (f *Facts) missedChanges(repair Repair) *finding {
 		return unknown(api.CacheWayBroken, f.Way.Fault, f.Way.Next)
 	case len(f.shards.unfit) > 0:
 		return f.unfitShards()
-	case need.Damage().Has(fsm.DamageStale):
+	case need.Damage().HasAny(fsm.DamageStale):
 		return f.needsRepair(need, repair)
 	case f.deadLettersHideKeys():
 		found := f.deadRows()
@@ -253,7 +253,7 @@ func (f *Facts) spottedOnlyForeign() bool {
 // surplus returns that values with a dropped column are being removed. No barrier waits for that.
 func (f *Facts) surplus(repair Repair) *finding {
 	need, needed := f.State.NeedOf(f.Mapping.Name)
-	if !needed || need.Damage().Has(fsm.DamageStale) {
+	if !needed || need.Damage().HasAny(fsm.DamageStale) {
 		return nil
 	}
 	return f.needsRepair(need, repair)

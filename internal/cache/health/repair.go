@@ -173,7 +173,7 @@ func (f *Facts) repairOfNeed(need fsm.Need) Repair {
 // once, so it waits like the last repeat of a change, unless it is a fill that only compares. If that takes too long, an early one
 // removes what is stale by now, and the need stays.
 func (f *Facts) readersAreGone(need fsm.Need) (begin, early bool) {
-	invalidates := f.Spec.Mode == mapping.Invalidate && need.Damage().Has(fsm.DamageUnreadable)
+	invalidates := f.Spec.Mode == mapping.Invalidate && need.Damage().HasAny(fsm.DamageUnreadable)
 	onlyCompares := need.Damage().IsOnlyFill() && !invalidates
 	// Count from the latest cause, because a transaction that began after the first one may still read rows from before the latest.
 	latest := max(need.Since, need.Latest)
@@ -208,7 +208,7 @@ func (f *Facts) whyPostponed(need fsm.Need) string {
 	}
 
 	why := "the cache has needed many repairs lately"
-	if need.Damage().Has(fsm.DamageSpotted) {
+	if need.Damage().HasAny(fsm.DamageSpotted) {
 		why = "its keys become stale again after each repair, as if another program wrote them"
 	}
 	if last.Reason != "" {
@@ -237,8 +237,8 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 	options.Fill = f.fills(need)
 
 	damage := need.Damage()
-	options.Orphans = damage.Has(fsm.DamageOrphans) || (damage.Has(fsm.DamageSpotted) && f.Spec.OwnsPrefix)
-	if !damage.Has(fsm.DamageUnreadable) {
+	options.Orphans = damage.HasAny(fsm.DamageOrphans) || (damage.HasAny(fsm.DamageSpotted) && f.Spec.OwnsPrefix)
+	if !damage.HasAny(fsm.DamageUnreadable) {
 		options.Mode = fsm.ReconciliationRewrite // in mode invalidate, it leaves the keys alone that it cannot compare
 	}
 
@@ -257,7 +257,7 @@ func (f *Facts) optionsFor(need fsm.Need) fsm.ReconciliationOptions {
 // fills reports whether absent keys are expected, so that they are written without a confirmation. Keys that exist are still compared.
 // After a flush, the search for keys without a row stays too, because somebody may load older data at any time before it.
 func (f *Facts) fills(need fsm.Need) bool {
-	hasLostKeys := f.Spec.Fills() && need.Damage().Has(fsm.DamageEmptied)
+	hasLostKeys := f.Spec.Fills() && need.Damage().HasAny(fsm.DamageEmptied)
 	return (need.Fill != 0 || need.IsForNewShards() || hasLostKeys) && f.Spec.Mode == mapping.WriteThrough
 }
 

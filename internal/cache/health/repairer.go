@@ -142,8 +142,7 @@ func (r *Repairer) Step(ctx context.Context) (waiting bool) {
 	return waiting
 }
 
-// joinCauses turns on the rules of [fsm.Damage] once the cluster has a cache. It waits for the end of an upgrade, which the command
-// would otherwise finish.
+// joinCauses turns on the rules of [fsm.Damage] once the cluster has a cache.
 func (r *Repairer) joinCauses(ctx context.Context) {
 	isDue := false
 	r.Log.View(func(s *fsm.State) {
@@ -153,8 +152,8 @@ func (r *Repairer) joinCauses(ctx context.Context) {
 		})
 	})
 
-	if command := (fsm.JoinCauses{}); isDue && r.Log.Level() >= (fsm.Op{Command: command}).Level() {
-		_, _ = r.propose(ctx, command) // after an error, the next step tries again
+	if isDue {
+		_, _ = r.propose(ctx, fsm.JoinCauses{}) // after an error, the next step tries again
 	}
 }
 

@@ -53,7 +53,7 @@ func (v *Valve) Sift(rows []fsm.RowRef) (kept []fsm.RowRef, marks []fsm.ObserveT
 
 			m, _ := s.Mapping(name)
 			_, needed := s.NeedOf(name)
-			overflows := needed && m.Miss.Damage().Has(fsm.DamageOrphans)
+			overflows := needed && m.Miss.Damage().HasAny(fsm.DamageOrphans)
 			if !overflows && !waited {
 				continue
 			}

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/quiescehq/quiesce/client/api"
-	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -205,16 +204,13 @@ func TestFormerKeys_GoByThemselvesOnlyIfTheCacheOwnsThem(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		first, want string
-		level       int
 	}{
-		{"add", "a cleanup removes them in an hour", fsm.Level},
-		{"add --key member:{email}", "a cleanup removes them in an hour", fsm.Level},
-		{"add", "removes them with --yes", fsm.LevelMin},
-		{"add --owns_prefix false", "stay in cache", fsm.Level},
-		{"add --mode invalidate --owns_prefix true", "removes them with --yes", fsm.Level},
+		{"add", "a cleanup removes them in an hour"},
+		{"add --key member:{email}", "a cleanup removes them in an hour"},
+		{"add --owns_prefix false", "stay in cache"},
+		{"add --mode invalidate --owns_prefix true", "removes them with --yes"},
 	} {
 		w := newWorld(t)
-		w.level = c.level
 		w.carryOut(w.plan(w.request(c.first)))
 
 		plan := w.plan(w.request("add --key member:{id}"))

@@ -18,8 +18,7 @@ const formerKeysStayFor = time.Hour
 // written and owns, and only within one Redis, because the former one may be meant as a fallback.
 func (p *Planner) plannedCleanup(name string, old, now mapping.Spec) *fsm.NewCleanup {
 	isOwn := old.Mode == mapping.WriteThrough && old.OwnsPrefix
-	isUpgraded := p.Log.Level() >= fsm.Level
-	if !isOwn || !isUpgraded || old.Target != now.Target {
+	if !isOwn || old.Target != now.Target {
 		return nil
 	}
 

@@ -13,7 +13,7 @@ import (
 // stop that member. It still admits and removes nodes, which is how the operator ends that state.
 
 // levelMinRelease is the release whose nodes know fsm.LevelMin, and can also lead older ones.
-const levelMinRelease = "d5a4366d"
+const levelMinRelease = "630e1642"
 
 // reachLevelMin returns nil when the cluster uses at least fsm.LevelMin, and otherwise an error that wraps ErrNotApplied.
 func (r *Replica) reachLevelMin(ctx context.Context, l *leadership) error {
