@@ -274,7 +274,7 @@ type ObserveTable struct {
 	// Spotted replaces that of the mapping. One without a key removes it, and nil leaves it unchanged.
 	Spotted *Spotted `cbor:"23,keyasint,omitempty" json:",omitempty"`
 
-	// Gained replaces that of the mapping; nil leaves it unchanged. It goes with Columns.
+	// Gained replaces that of the mapping; nil leaves it unchanged, so one empty name stands for none. It goes with Columns.
 	Gained []string `cbor:"38,keyasint,omitempty" json:",omitempty"`
 
 	// Misspelled replaces that of the mapping; nil leaves it unchanged.

@@ -86,6 +86,14 @@ type Exclusions struct {
 	Renamed []string `cbor:"4,keyasint,omitempty" json:",omitempty"` // OLD=NEW, for columns
 }
 
+// ExcludedColumns returns the columns that must stay out of the cache.
+func (m Mapping) ExcludedColumns() []string {
+	if m.Excluded == nil {
+		return nil
+	}
+	return m.Excluded.Columns
+}
+
 func (x *Exclusions) inBounds() bool {
 	return x == nil || len(strings.Join(slices.Concat(x.Columns, x.Absent, x.Tables, x.Renamed), ",")) <= SpecBytesMax
 }

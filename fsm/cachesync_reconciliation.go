@@ -218,7 +218,7 @@ type ReconciliationSum struct {
 	Lo    uint64
 }
 
-// Difference is one confirmed difference, kept as an example.
+// Difference is one confirmed difference, kept as an example. Only the logs of earlier releases have the fields after Class: see [DropValues].
 type Difference struct {
 	_        struct{} `cbor:",toarray"`
 	PK       string

@@ -102,6 +102,7 @@ const (
 	kindJoinCauses
 	kindNoteWrites
 	kindHoldRollout
+	kindDropValues
 )
 
 type kindInfo struct {
@@ -197,6 +198,7 @@ var kinds = [256]kindInfo{
 	kindResumeReconciliation:     {"ResumeReconciliation", decodeAs[ResumeReconciliation]},
 	kindPutSchedule:              {"PutSchedule", decodeAs[PutSchedule]},
 	kindJoinCauses:               {"JoinCauses", decodeAs[JoinCauses]},
+	kindDropValues:               {"DropValues", decodeAs[DropValues]},
 	kindNoteWrites:               {"NoteWrites", decodeAs[NoteWrites]},
 	kindDeleteSchedule:           {"DeleteSchedule", decodeAs[DeleteSchedule]},
 

@@ -54,3 +54,5 @@ func levelIf(isSet bool) int {
 func (c PutCache) level() int { return c.Mapping.level() }
 
 func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin) }
+
+func (DropValues) level() int { return Level }

@@ -233,12 +233,16 @@ func reconciliationOf(v view, x fsm.Reconciliation, under map[uint64]Reconciliat
 	return out
 }
 
-func findDifferences(v view, id string) (api.Differences, uint64, fsm.Code) {
+func (s *Server) findDifferences(v view, id string) (api.Differences, uint64, fsm.Code) {
 	x, ok := reconciliationByID(v, id)
 	if !ok {
 		return api.Differences{}, 0, fsm.CodeReconciliationNotFound
 	}
+	x, isWhole := s.cfg.Reconciliations.WithValues(x)
 	out := api.Differences{Index: v.Revision(), Differences: v.differencesShown(x), Total: x.Counts.Differences() + x.AllOrphans()}
+	for i, d := range out.Differences {
+		out.Differences[i].Forgotten = !isWhole && d.Expected == "" && d.Actual == ""
+	}
 	return out, 0, ""
 }
 

@@ -461,3 +461,5 @@ func (e *edge) session() string {
 func (e *edge) acquireBody(session, name string, waitMs int) string {
 	return fmt.Sprintf(`{"session":%q,"locks":[{"name":%q}],"wait_ms":%d}`, session, name, waitMs)
 }
+
+func (f *fake) WithValues(of fsm.Reconciliation) (fsm.Reconciliation, bool) { return of, false }

@@ -149,6 +149,9 @@ type Reconciliations interface {
 	Progress() []ReconciliationProgress
 	// Agreement returns how many keys were right some time after their events, since this node began to lead.
 	Agreement() []Agreement
+	// WithValues adds the values of a reconciliation's differences, which only the node that has found them knows. It reports whether
+	// this node knows all. It may be called within a view.
+	WithValues(fsm.Reconciliation) (fsm.Reconciliation, bool)
 	// Orphans lists the keys without a row in Redis, from a cursor on. The caller encodes the next cursor.
 	Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.KeyCursor) (api.Orphans, fsm.KeyCursor, error)
 }

@@ -156,7 +156,7 @@ func (s *Server) routes() {
 	endpoint(post, "/v1/reconciliations/{id}/cancel", s.reconciliationOp(api.OpCancelReconciliation, cancelReconciliation))
 	endpoint(post, "/v1/reconciliations/{id}/approve", s.approveReconciliation())
 	item(s, "/v1/reconciliations/{id}", "reconciliations.get", s.findReconciliation)
-	item(s, "/v1/reconciliations/{id}/differences", "reconciliations.differences", findDifferences)
+	item(s, "/v1/reconciliations/{id}/differences", "reconciliations.differences", s.findDifferences)
 	look(s, "/v1/reconciliations/{id}/orphans", "reconciliations.orphans", s.listOrphans)
 	collection(s, "/v1/reconciliations", "reconciliations.list", "reconciliations", s.listReconciliations)
 

@@ -54,3 +54,5 @@ func (noServers) SurveyCache(context.Context, string, api.SurveyRequest, func(st
 func (noServers) CacheCommand(context.Context, api.CachePlan) (fsm.PutCache, error) {
 	return fsm.PutCache{}, httpapi.ErrNoSources
 }
+
+func (noServers) WithValues(of fsm.Reconciliation) (fsm.Reconciliation, bool) { return of, true }

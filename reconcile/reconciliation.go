@@ -52,6 +52,7 @@ type reconciliation struct {
 	hasTurn      func() bool
 	passes       map[string]*keyscan.Passes // by target
 	readyRepairs func() map[string]time.Time
+	values       *values
 	compared     func(target string)
 	limits       *serverLimits
 	gauge        *gauge
@@ -92,7 +93,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger := t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping)
 	logger.Info("reconciliation runs", "mode", record.Mode, "rows", record.Counts.Rows)
 	for attempt := 0; ; attempt++ {
-		p := &reconciliation{config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
+		p := &reconciliation{values: t.values, config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
 			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision), memory: t.memoryOf(record.ID),
 			shared: t.shared, removals: t.removals, incidents: t.Incidents,
 			passes: t.passes, limits: &t.limits, gauge: t.gauge, hasTurn: func() bool { return t.hasTurn(record.ID) }}
@@ -371,6 +372,7 @@ func (p *reconciliation) propose(ctx context.Context, command fsm.Command) (fsm.
 		p.compared(p.declared.Target)
 	}
 
+	command = p.values.take(command)
 	var answer fsm.Result
 	err := p.retry(ctx, laneJudge, func() (err error) {
 		answer, err = proposeOnce(ctx, p.log, command)

@@ -72,6 +72,7 @@ type Task struct {
 	gauge     *gauge
 	agreement *agreement
 	spots     *spots
+	values    *values
 
 	mu       sync.Mutex
 	under    map[uint64]*progress // working reconciliations
@@ -92,7 +93,8 @@ func New(config Config, parts Parts) (*Task, error) {
 		passes:   parts.newPasses(),
 		gauge:    &gauge{config: config, log: parts.Log, isSaturated: isSaturated, latencies: map[string][]latencyReading{}},
 		relapses: map[uint64]*compare.Relapses{}, memories: map[uint64]*recollection{},
-		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
+		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources),
+		values: &values{of: map[uint64]map[fsm.Difference]fsm.Difference{}}}, nil
 }
 
 // Name is the task's name in logs.
@@ -111,6 +113,7 @@ func (t *Task) Run(ctx context.Context) error {
 	group.Go(func() error { return s.run(ctx, wake) })
 	group.Go(func() error { return newScheduler(t).run(ctx) })
 	group.Go(func() error { return t.watchAgreement(ctx, time.Second) })
+	group.Go(func() error { return t.dropStoredValues(ctx) })
 	t.runSpots(ctx, group)
 	return group.Wait()
 }

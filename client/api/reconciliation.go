@@ -210,4 +210,6 @@ type Difference struct {
 	Member         string `json:"member,omitempty" doc:"The field or column that differs; absent if the whole value does"`
 	ExpectedMember string `json:"expected_member,omitempty" doc:"Its value in the table, truncated"`
 	ActualMember   string `json:"actual_member,omitempty" doc:"Its value in the cache, truncated"`
+
+	Forgotten bool `json:"forgotten,omitempty" doc:"The values that were found are no longer known, as after a change of leader. POST /v1/keys/check reads the present ones"`
 }

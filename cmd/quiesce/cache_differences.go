@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -38,6 +39,7 @@ Before you approve a deletion, pass --all. It scans Redis, and lists every key t
 			if all {
 				return c.showOrphans(cmd.Context(), report.Reconciliation)
 			}
+			c.readAnew(cmd.Context(), report)
 			return c.show(report.Differences, func(w io.Writer) {
 				writeFound(w, report, len(report.Differences))
 				writeChoices(w, report.Reconciliation)
@@ -46,6 +48,30 @@ Before you approve a deletion, pass --all. It scans Redis, and lists every key t
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "list every key without a row, with its kind of content and its expiry")
 	return cmd
+}
+
+// readAnew gives the present values to the differences whose own ones the leader has forgotten. It stops at the first failure, because
+// the keys and their classes are worth showing without values.
+func (c *cli) readAnew(ctx context.Context, report reconciliationReport) {
+	for i, d := range report.Differences {
+		if !d.Forgotten {
+			continue
+		}
+		asked := api.CheckKey{Mapping: report.Reconciliation.Mapping}
+		for _, part := range d.PK {
+			encoded, _ := json.Marshal(part) // it is a text
+			asked.PK = append(asked.PK, encoded)
+		}
+
+		var now api.KeyCheck
+		if err := c.post(ctx, "/v1/keys/check", asked, &now); err != nil {
+			c.say("cannot read the present values: " + err.Error())
+			return
+		}
+		if at := slices.IndexFunc(now.Keys, func(k api.CachedKey) bool { return k.Key == d.Key }); at >= 0 {
+			report.Differences[i].Expected, report.Differences[i].Actual = now.Keys[at].Want, now.Keys[at].Have
+		}
+	}
 }
 
 func (c *cli) showOrphans(ctx context.Context, p api.Reconciliation) error {

@@ -488,5 +488,6 @@ func onceReport(log *solo.Log, task *reconcile.Task, id uint64, hasSecretKey boo
 			shown.NotComparable[i] = api.NotComparable{Reason: n.Reason, Rows: n.Rows, PK: []string{}}
 		}
 	}
+	record, _ = task.WithValues(record)
 	return reconciliationReport{Reconciliation: shown, Differences: apiview.Differences(record, hasSecretKey)}
 }

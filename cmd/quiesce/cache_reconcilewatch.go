@@ -414,6 +414,14 @@ func sides(d api.Difference) (table, cache string) {
 
 func writeDifference(w io.Writer, d api.Difference) {
 	fmt.Fprintf(w, "%s  %s\n", words(d.Class), plain(d.Key))
+	if d.Forgotten && d.Expected == "" && d.Actual == "" {
+		fmt.Fprintln(w, "  The leader no longer has the values that were found.")
+		return
+	}
+	if d.Forgotten {
+		fmt.Fprintln(w, "  The leader no longer has the values that were found, so these were read just now.")
+	}
+
 	table, cache := sides(d)
 	if d.ExpectedAt == 0 || d.ActualAt == 0 || d.Class != api.VerdictStale {
 		fmt.Fprintf(w, "  table  %s\n  cache  %s\n", cut(table, differenceWidth), cut(cache, differenceWidth))

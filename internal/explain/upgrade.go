@@ -7,7 +7,7 @@ import (
 // AwaitingUpgrade returns what is different while an upgrade is not finished. Add a sentence here when something in the background
 // begins to depend on a new command or field.
 func AwaitingUpgrade() []string {
-	return nil
+	return []string{"Backups still have the values of rows that earlier versions have stored with the differences of reconciliations."}
 }
 
 // Upgrade returns a cause if an upgrade is not finished.

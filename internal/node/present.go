@@ -174,6 +174,10 @@ func (p *present) Progress() []httpapi.ReconciliationProgress {
 
 func (p *present) Agreement() []httpapi.Agreement { return p.Load().reconciliations.Agreement() }
 
+func (p *present) WithValues(of fsm.Reconciliation) (fsm.Reconciliation, bool) {
+	return p.Load().reconciliations.WithValues(of)
+}
+
 func (p *present) Status(mapping string) []api.Cache { return p.Load().caches.Status(mapping) }
 
 func (p *present) History(mapping string) []api.CacheSample { return p.Load().caches.History(mapping) }

@@ -59,3 +59,8 @@ func (p *present) Orphans(ctx context.Context, of fsm.Reconciliation, at fsm.Key
 	page.Covers = w.reconciliations.task.Covers(of)
 	return page, next, err
 }
+
+// WithValues implements httpapi.Reconciliations.
+func (v reconciliationsView) WithValues(of fsm.Reconciliation) (fsm.Reconciliation, bool) {
+	return v.task.WithValues(of)
+}
