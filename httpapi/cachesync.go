@@ -32,6 +32,9 @@ func (s *Server) putMapping() operation[json.RawMessage, api.MappingVersion] {
 			if err != nil {
 				return nil, s.unmapped(ctx, err, api.CodeMappingInvalid)
 			}
+			if err := s.spareOthersKeys(ctx, c.subject, checked.Spec); err != nil {
+				return nil, err
+			}
 			if next := checked.Succession; next != nil && next.Residue != nil {
 				next.Residue.Types = nil // only the plan of a cache looks whose keys it would replace
 			}
@@ -42,6 +45,28 @@ func (s *Server) putMapping() operation[json.RawMessage, api.MappingVersion] {
 			return api.MappingVersion{Name: r.Mapping.Name, Revision: r.Mapping.Revision}, http.StatusOK
 		},
 	}
+}
+
+// spareOthersKeys refuses a mapping that gets keys which another program seems to use, as the plan of a cache does.
+func (s *Server) spareOthersKeys(ctx context.Context, name string, raw []byte) error {
+	var present fsm.Mapping
+	s.view(func(v view) { present, _ = v.Mapping(name) })
+	old, spec := mapping.SpecOf(present.Spec), mapping.SpecOf(raw)
+	if old.Target == spec.Target && old.Mode == spec.Mode && slices.Equal(old.KeyPatterns(), spec.KeyPatterns()) {
+		return nil
+	}
+
+	found, err := s.cfg.Mappings.Inspect(ctx, name, raw)
+	if err != nil {
+		return s.unmapped(ctx, err, api.CodeMappingInvalid)
+	}
+	if found.Setup == nil {
+		return nil
+	}
+	if why := explain.KeysInUse(spec, found.Setup.Existing); why != "" {
+		return problem(api.CodeCacheRefused, why+". Choose another key, or if nothing else needs those keys, run quiesce cache add --overwrite once")
+	}
+	return nil
 }
 
 // permitPlaces refuses a specification if the caller may not operate its source or target, before the cluster's
@@ -146,7 +171,7 @@ func listMappings(v view, q *Named, p *page) api.Mappings {
 
 func mappingOf(v view, m fsm.Mapping) api.Mapping {
 	out := api.Mapping{Name: m.Name, Revision: m.Revision, Spec: m.Spec, Pending: v.Pending(m.Name), Dead: v.Dead(m.Name), Index: m.Index, Changed: explain.Cause(m.Changed),
-		File: m.File}
+		File: m.File, Excluded: m.ExcludedColumns()}
 	var columns []struct{ Name, Table string }
 	if m.Changed != "" && json.Unmarshal(m.Columns, &columns) == nil {
 		for _, c := range columns {

@@ -25,7 +25,7 @@ type CacheRequest struct {
 	Prefixes    []string `json:"prefixes,omitempty" doc:"With adopt: all keys that begin with one of these texts are removed at each change. They are added to those that the cache has"`
 	MayBeAbsent []string `json:"may_be_absent,omitempty" doc:"With adopt: those of the templates of which Redis need not have any key"`
 
-	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, keys, mode, encoding, columns, embed, parents and ttl_ms. Required fields that it lacks get their defaults"`
+	Spec json.RawMessage `json:"spec,omitempty" doc:"A specification, instead of table, key, keys, mode, encoding, columns, embed, parents and ttl_ms. A setting that it lacks stays as it is, and null resets one. With primary_key and columns, it declares all optional settings"`
 
 	OwnsPrefix *bool `json:"owns_prefix,omitempty" doc:"No other program has keys of this form. Default: true for a write-through cache of JSON or hashes, if a short scan shows that Redis has none; otherwise false"`
 	NoSchedule bool  `json:"no_schedule,omitempty" doc:"Do not schedule a daily reconciliation for a new cache"`
@@ -59,6 +59,15 @@ type CacheRequest struct {
 	AcceptSpellings *bool `json:"accept_spellings,omitempty" doc:"In mode invalidate: keys that spell their row in another case than MySQL does may stay stale, and hold up no barrier"`
 
 	ConfirmKeyForm bool `json:"confirm_key_form,omitempty" doc:"A person confirms that the application uses the form that a migration has given the keys of an adopted cache"`
+
+	Beside []CacheBeside `json:"beside,omitempty" maxItems:"64" doc:"The other entries of its file for the tables that it embeds or has as parents. A column that they exclude is withheld here too"`
+}
+
+// CacheBeside is a cache that is declared together with the one of a [CacheRequest].
+type CacheBeside struct {
+	Name    string          `json:"name" maxLength:"63"`
+	Spec    json.RawMessage `json:"spec,omitempty"`
+	Exclude []string        `json:"exclude,omitempty" maxItems:"256"`
 }
 
 // CachePlan describes what a [CacheRequest] would do.

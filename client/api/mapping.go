@@ -116,6 +116,7 @@ type Mapping struct {
 	Changed  string          `json:"changed,omitempty" doc:"How the table has changed so that the mapping no longer fits, and what to do; until then, no value is written"`
 
 	File          string   `json:"file,omitempty" doc:"Name of the file that has declared it, with quiesce apply"`
+	Excluded      []string `json:"excluded,omitempty" doc:"Columns that stay out of the cache until a request names them"`
 	FormerColumns []string `json:"former_columns,omitempty" doc:"With changed: the columns that the table had while the mapping fitted"`
 
 	KeyTypes map[string]string `json:"key_types,omitempty" doc:"Only in a list: MySQL's type of each column that the keys are made of, which decides how a key spells it"`

@@ -263,6 +263,7 @@ func (p *filePlan) mappingNamed(name string) (api.Mapping, bool) {
 func (p *filePlan) planCache(ctx context.Context, entry appfile.Cache) (*addition, error) {
 	request := entry.Request
 	request.TakeOver = p.asked.takeOver
+	request.Beside = p.app.Beside(entry)
 	hidesRows := p.hidesRows()
 	request.NoRows = hidesRows
 

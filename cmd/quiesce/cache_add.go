@@ -325,12 +325,7 @@ func (a *addition) request(given string) (api.CacheRequest, error) {
 			spec.Table = given
 		}
 
-		// The JSON of a specification leaves an empty list out, but only that drops the filter of a cache.
-		withFilter := struct {
-			mapping.Spec
-			Where []mapping.Condition `json:"where,omitzero"`
-		}{spec, spec.Where}
-		r.Spec, err = json.Marshal(withFilter)
+		r.Spec, err = namedSettings(spec, lines)
 		return r, err
 	}
 

@@ -24,7 +24,7 @@ import (
 
 func (c *cli) mappingCommand() *cobra.Command {
 	return group("mapping", "Define how MySQL rows become Redis keys", c.mappingLs(), c.mappingShow(),
-		c.mappingGuess(), c.mappingCheck(), c.mappingGrants(), c.mappingApply(), c.mappingRm())
+		c.mappingGuess(), c.mappingCheck(), c.mappingGrants(), c.mappingRm())
 }
 
 func (c *cli) mappingLs() *cobra.Command {
@@ -205,36 +205,6 @@ func writeMappingCheck(w io.Writer, got api.MappingCheck) {
 			fmt.Fprintf(w, "  = %s\n", plain(s.Value))
 		}
 	}
-}
-
-func (c *cli) mappingApply() *cobra.Command {
-	var file string
-	cmd := &cobra.Command{
-		Use:   "apply NAME -f FILE",
-		Short: "Create or change a mapping",
-		Args:  takes(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if file == "" {
-				return usage("apply needs -f, the file with the mapping")
-			}
-			spec, err := c.readSpecFor(cmd.Context(), args[0], file)
-			if err != nil {
-				return err
-			}
-			var put api.MappingVersion
-			if err := c.call(cmd.Context(), http.MethodPut, "/v1/mappings/"+url.PathEscape(args[0]), spec, &put); err != nil {
-				return err
-			}
-			for _, doubt := range spec.Doubts() {
-				c.say("warning: " + doubt.Field + ": " + doubt.Reason)
-			}
-			return c.show(put, func(w io.Writer) {
-				fmt.Fprintf(w, "mapping %s is saved as revision %d\n", put.Name, put.Revision)
-			})
-		},
-	}
-	cmd.Flags().StringVarP(&file, "file", "f", "", "file with the mapping, in YAML or JSON; - is standard input")
-	return cmd
 }
 
 func (c *cli) mappingRm() *cobra.Command {

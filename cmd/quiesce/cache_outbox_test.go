@@ -13,11 +13,12 @@ import (
 
 func TestOutbox_CommandsAreThoseOfTheAPI(t *testing.T) {
 	pool.Parallel(t)
-	_, addr := quiescetest.Start(t)
+	cluster, addr := quiescetest.Start(t)
 	file := filepath.Join(t.TempDir(), "orders.yaml")
 	if err := os.WriteFile(file, []byte("source: main\ntable: orders\nprimary_key: [id]\ntarget: cache\nkey: \"order:{id}\"\nmode: invalidate\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	putMapping(t, cluster, file)
 	empty := filepath.Join(t.TempDir(), "empty.yaml")
 	if err := os.WriteFile(empty, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -27,11 +28,9 @@ func TestOutbox_CommandsAreThoseOfTheAPI(t *testing.T) {
 		code int
 		want string
 	}{
-		{"mapping apply orders -f " + file, 0, "mapping orders is saved as revision 1"},
-		{"mapping apply orders", exitUsage, "needs -f"},
-		{"mapping apply orders -f " + empty, exitUsage, "no specification"},
-		{"mapping apply orders -f /does/not/exist", exitUsage, "no such file"},
-		{"mapping apply Orders -f " + file, exitUsage, "(invalid)"},
+		{"mapping check orders -f " + empty, exitUsage, "no specification"},
+		{"mapping check orders -f /does/not/exist", exitUsage, "no such file"},
+		{"mapping check Orders -f " + file, exitUsage, "(invalid)"},
 		{"mapping ls", 0, "order:{id}"},
 		{"mapping show orders", 0, "mode: invalidate"},
 		{"mapping show nothing", 1, "mapping_not_found"},
@@ -101,5 +100,16 @@ func TestOutbox_ShowsTheMissingPartsOfAKeyInWords(t *testing.T) {
 	t.Parallel()
 	if got, want := keyText([]string{"7", "\x00"}), "7,(none)"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// putMapping declares the mapping of a file as the cache orders.
+func putMapping(t *testing.T, cluster *quiescetest.Cluster, file string) {
+	spec, err := readSpec(file)
+	if err == nil {
+		err = cluster.Call("PUT", "/v1/mappings/orders", spec, nil)
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -23,18 +23,18 @@ import (
 
 func TestReconcile_CommandsAreThoseOfTheAPI(t *testing.T) {
 	pool.Parallel(t)
-	_, addr := quiescetest.Start(t)
+	cluster, addr := quiescetest.Start(t)
 	file := filepath.Join(t.TempDir(), "orders.yaml")
 	if err := os.WriteFile(file, []byte("source: main\ntable: orders\nprimary_key: [id]\ntarget: cache\nkey: \"order:{id}\"\nmode: write_through\nencoding: json\ncolumns: [{name: id}]\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	putMapping(t, cluster, file)
 	id := ""
 	for _, step := range []struct {
 		line string
 		code int
 		want string
 	}{
-		{"mapping apply orders -f " + file, 0, "mapping orders is saved"},
 		{"reconciliation run orders --repair --mode invalidate", exitUsage, "give one of them"},
 		{"reconciliation run orders --mode repair", exitUsage, "(invalid)"},
 		{"reconciliation run orders --sample 2", exitUsage, "sample: must"},

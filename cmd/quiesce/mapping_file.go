@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"net/http"
 	"os"
 	"slices"
@@ -83,4 +84,27 @@ func (c *cli) serverOrOnly(ctx context.Context, kind, given string) (string, err
 	}
 	only, err := onlyServer(kind, "", servers)
 	return only.Name, err
+}
+
+// namedSettings returns the JSON of the settings that a file has, because a cache keeps the others. One that the file empties is null.
+func namedSettings(spec mapping.Spec, lines map[string]int) (json.RawMessage, error) {
+	encoded, err := json.Marshal(spec)
+	if err != nil {
+		return nil, err
+	}
+	var all map[string]json.RawMessage
+	if err := json.Unmarshal(encoded, &all); err != nil {
+		return nil, err
+	}
+
+	named := map[string]json.RawMessage{}
+	for setting := range lines {
+		if !strings.ContainsAny(setting, ".[") {
+			named[setting] = all[setting]
+		}
+	}
+	if spec.Table != "" { // the name of a new cache may stand for it
+		named["table"] = all["table"]
+	}
+	return json.Marshal(named)
 }

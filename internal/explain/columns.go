@@ -22,7 +22,7 @@ func MissingColumns(m fsm.Mapping) string {
 	hasUnlisted := false
 	for _, c := range spec.Uncached(m.Columns) {
 		switch {
-		case m.Excluded != nil && slices.Contains(m.Excluded.Columns, c.Name):
+		case slices.Contains(m.ExcludedColumns(), c.Name):
 		case !slices.Contains(m.Gained, c.Name):
 			hasUnlisted = true
 		default:

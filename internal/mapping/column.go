@@ -44,7 +44,7 @@ type Column struct {
 	AnyInteger bool `json:"any_integer,omitempty"`
 
 	// Migrated marks all columns of an adopted cache whose specification no longer fits them: see adapt.go. Added marks those
-	// that the table did not have while it fitted.
+	// that the table did not have while it fitted, also in a cache that writes values: see usurped.go.
 	Migrated bool `json:"migrated,omitempty"`
 	Added    bool `json:"added,omitempty"`
 

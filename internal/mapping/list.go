@@ -65,13 +65,13 @@ func columnsOf(all []Column, table string) []Column {
 	return slices.DeleteFunc(slices.Clone(all), func(c Column) bool { return c.Table != table })
 }
 
-// Embedded returns those columns of an embedded table or a parent that the mapping's record keeps. Of the other columns of a parent
+// Embedded returns those columns of an embedded table or a parent that the mapping's record keeps. Of the other columns
 // it keeps the names, so that a renamed column can be told from one that was left out.
 func (s Spec) Embedded(table string, columns []Column) (kept []Column) {
 	for _, c := range columns {
 		if c.Table = table; c.KeyPart > 0 || s.role(c) != roleNone {
 			kept = append(kept, c)
-		} else if s.HasParent(table) {
+		} else {
 			kept = append(kept, Column{Name: c.Name, Table: table})
 		}
 	}

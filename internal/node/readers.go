@@ -33,7 +33,8 @@ func (w *wiring) openReaders() error {
 	}
 
 	readsRows := each(w.servers.cfg.Sources, func(source config.SourceConfig) bool { return source.Binlog.ReadRows })
-	captures, err := capture.New(capture.Default(), capture.Parts{Log: w.journal, Sources: binlogs, Tables: w.tableChecks.Look, Logger: w.logger,
+	captures, err := capture.New(capture.Default(), capture.Parts{Log: w.journal, Sources: binlogs, Tables: w.tableChecks.Look,
+		NoteRename: w.tableChecks.NoteRename, Logger: w.logger,
 		Deliver: w.delivery.DeliverNow, DeliverImages: w.delivery.DeliverImages, Remove: w.delivery.RemoveNow, NoteUnkeyed: w.unkeyed.Note,
 		ReadsRows: readsRows, Shards: w.servers.shards, Progress: w.progress, Incidents: w.incidents})
 	if err != nil {

@@ -216,9 +216,13 @@ func cacheRequest(form url.Values) (name string, request api.CacheRequest, mista
 	if isTicked := form.Has("owns_prefix"); isTicked != form.Has("was_owned") {
 		request.OwnsPrefix = &isTicked
 	}
-	if form.Has("change") || form.Has("include") {
-		unticked := slices.DeleteFunc(slices.Clone(form["was_excluded"]), func(name string) bool { return slices.Contains(request.Exclude, name) })
-		request.Columns = slices.Concat([]string{"*"}, unticked, form["include"])
+	unticked := slices.DeleteFunc(slices.Clone(form["was_excluded"]), func(name string) bool { return slices.Contains(request.Exclude, name) })
+	if added := slices.Concat(unticked, form["include"]); len(added) > 0 {
+		kept := []string{"*"}
+		if form.Has("change") { // a star would also take the columns that nobody has ticked
+			kept = form["was_cached"]
+		}
+		request.Columns = slices.Concat(kept, added)
 	}
 	if form.Has("change") { // the form has all of these settings, so what it leaves out is not kept
 		request.TTLMs = new(int64(0))

@@ -11,7 +11,11 @@ import (
 
 // showPresentSettings fills the form of a change with the settings that the cache has. It reports whether it could read them.
 func showPresentSettings(r *reader, table *api.Table) bool {
-	spec := specOfScreen(r)
+	present := read[api.Mapping](r, "/v1/mappings/"+segment(r.query.Get("name")))
+	if present == nil {
+		return false
+	}
+	spec := decodeSpec(r, present.Spec)
 	if spec == nil {
 		return false
 	}
@@ -22,7 +26,9 @@ func showPresentSettings(r *reader, table *api.Table) bool {
 		r.query.Set("ttl", (time.Duration(spec.TTLMs) * time.Millisecond).String())
 	}
 	for _, column := range table.Columns {
-		if !slices.ContainsFunc(spec.Columns, func(c api.MappingColumn) bool { return c.Name == column.Name }) {
+		if slices.ContainsFunc(spec.Columns, func(c api.MappingColumn) bool { return c.Name == column.Name }) {
+			r.query.Add("was_cached", column.Name)
+		} else if slices.Contains(present.Excluded, column.Name) {
 			r.query.Add("exclude", column.Name)
 			r.query.Add("was_excluded", column.Name)
 		}

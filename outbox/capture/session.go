@@ -289,6 +289,12 @@ func (s *session) processBatch(ctx context.Context) error {
 		s.setDependencies(b.Dependencies)
 	}
 
+	for _, renamed := range b.Renamed {
+		if err := s.task.NoteRename(ctx, renamed.Mapping, renamed.Rename); err != nil {
+			return err
+		}
+	}
+
 	full := len(b.Keys) == fsm.EventsBatchMax
 	s.bulk.note(full)
 

@@ -48,6 +48,8 @@ type Parts struct {
 	Incidents *incident.Board
 	// Tables compares a mapping with its table, and logs a change. It is called after DDL.
 	Tables func(ctx context.Context, mapping string) bool
+	// NoteRename is told of a mapping's renamed column before any later row is delivered: see catalog.TableChecks.NoteRename.
+	NoteRename func(ctx context.Context, name string, rename mapping.Rename) error
 	// Deliver delivers rows without events if it can, and returns the others: see outbox.Task.DeliverNow.
 	Deliver func(ctx context.Context, rows []fsm.RowRef, reconciliation uint64) (rest []fsm.RowRef)
 	// DeliverImages is like Deliver, but also gets the images of the rows: see outbox.Task.DeliverImages.

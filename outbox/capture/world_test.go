@@ -271,6 +271,7 @@ func (w *world) start() {
 		Incidents: &incident.Board{}, Progress: make(chan struct{}, 1),
 		NoteUnkeyed: func(name string, row mapping.UnkeyedRow) { w.unkeyed.Store(name, row) },
 		Shards:      &shard.Reader{Servers: shard.Servers{sourceName: w.source}, Log: w.log},
+		NoteRename:  func(context.Context, string, mapping.Rename) error { return nil },
 		Tables:      func(context.Context, string) bool { return false }, Logger: slog.New(slog.NewTextHandler(w.Output(), nil))}))
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

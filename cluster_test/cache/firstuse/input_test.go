@@ -28,7 +28,7 @@ func TestZone_OfAFileAndAnAddressIsTheSameInEveryCommand(t *testing.T) {
 	u.wantValue("local:1", local)
 	u.want(`quiesce reconciliation once --mysql "$M?serverTimezone=Asia/Shanghai" --redis "$R" -f local.yaml --confirm 10ms`, 0, "Asia/Shanghai")
 	u.want(`quiesce reconciliation once --mysql "$M?loc=Local" --redis "$R" -f local.yaml`, 64, "name the zone")
-	u.want("quiesce mapping apply local -f local.yaml && quiesce export", 0, "zone: Asia/Shanghai")
+	u.want("quiesce cache add local -f local.yaml && quiesce export", 0, "zone: Asia/Shanghai")
 
 	// A declared UTC lasts until the cache needs it.
 	u.want("quiesce cache add declared --table events && quiesce cache add declared --zone UTC --yes", 0)
@@ -46,7 +46,7 @@ func TestZone_OfAFileAndAnAddressIsTheSameInEveryCommand(t *testing.T) {
 	u.Write(t, "former.yaml", table+"key: 'former:{id}'")
 	u.want("quiesce cache add former -f former.yaml", 0)
 	moveTo("Asia/Shanghai")
-	u.want("quiesce mapping apply former -f former.yaml", 0)
+	u.want("quiesce cache add former -f former.yaml", 0)
 	u.want("quiesce export > all.yaml && quiesce diff -f all.yaml", 0, "Nothing to change")
 	u.want("quiesce cache rm former --keys --yes && quiesce apply -f all.yaml --yes", 0)
 	u.wantValue("former:1", utc)
@@ -94,7 +94,7 @@ func TestMappingApply_RefusesAPatternThatKeepsNothing(t *testing.T) {
 	} {
 		u.Write(t, "carts.yaml", `{source: main, target: cache, table: carts, primary_key: [id], key: "cart:{id}", mode: invalidate, `+
 			`keep: ["`+keep+`"]}`)
-		if got, _ := u.Try(t, "quiesce mapping apply carts -f carts.yaml && echo accepted"); !strings.Contains(got, want) {
+		if got, _ := u.Try(t, "quiesce cache add carts -f carts.yaml && echo accepted"); !strings.Contains(got, want) {
 			t.Errorf("keep %s: got %q, want %q in it", keep, got, want)
 		}
 	}

@@ -185,9 +185,10 @@ func (s searcher) planAndAdd() {
 	s.search("the key users:1", s.redis.Get("users:1"))
 
 	// This secret has no mask, as in a cache that was declared when it counted as harmless.
-	s.Write(s.t, "codes.yaml", `{source: main, table: sms_codes, target: cache, key: "sms:{id}", primary_key: [id], mode: write_through,
-  encoding: json, way: binlog, columns: [{name: id}, {name: code}]}`)
-	s.run("quiesce mapping check sms_codes -f codes.yaml; quiesce mapping apply sms_codes -f codes.yaml; quiesce cache repair sms_codes --yes", "***")
+	s.Write(s.t, "codes.json", `{"source": "main", "table": "sms_codes", "target": "cache", "key": "sms:{id}", "primary_key": ["id"],
+  "mode": "write_through", "encoding": "json", "way": "binlog", "columns": [{"name": "id"}, {"name": "code"}]}`)
+	s.run(withCurl+"quiesce mapping check sms_codes -f codes.json; call /v1/mappings/sms_codes -X PUT -d @codes.json; "+
+		"quiesce cache repair sms_codes --yes", "***")
 	s.run("echo 'caches: {sms_codes: {key: \"sms:{id}\"}}' | quiesce apply -f - --yes", `exclude: ["code"]`)
 }
 

@@ -157,7 +157,6 @@ func TestCacheAdd_TakesFilesAsPeopleHaveThem(t *testing.T) {
 	s.quiesce("cache add @ --ttl 1w --key 'o#{id}' --dry-run", 0, "if you do not want that, write o{id}")
 	for _, format := range []string{"table", "yaml", "json"} {
 		shown := file(s.quiesce("mapping show @ -o "+format, 0))
-		s.quiesce("mapping apply @ -f "+shown, 0, "is saved")
 		if out := s.quiesce("cache add @ -f "+shown, 0); strings.Contains(out, ": from ") {
 			t.Errorf("with the output in %s:\n%s", format, out)
 		}
@@ -170,7 +169,6 @@ func TestCacheAdd_TakesFilesAsPeopleHaveThem(t *testing.T) {
 	guessed := file(s.quiesce("mapping guess --table @ --key app:1 --redis "+s.redis.Addr+" --mysql '"+s.dsn("app")+"'", 0))
 	s.quiesce("cache add guessed -f "+guessed, 0, "app:{id}")
 	s.quiesce("cache rm guessed", 0)
-	s.quiesce("mapping apply applied -f "+guessed, 0, "is saved")
 }
 
 func TestCacheAdd_TakesListsWithKeysOfEveryType(t *testing.T) {

@@ -278,7 +278,7 @@ func TestShards_AdoptedKeyWithRowsInSeveralFollowsWhenOneLeaves(t *testing.T) {
 		"TRUNCATE": func() { s.exec("TRUNCATE @_1") },
 		"RENAME":   func() { s.exec("RENAME TABLE @_2 TO archive") },
 		"skip":     func() { s.quiesce("cache adopt '@_{n}' --name @ --key 'user:{user_id}:orders' --skip-tables @_3", 0) },
-		"mapping apply": func() {
+		"a PUT of the mapping": func() {
 			s.exec("CREATE TABLE @_9 LIKE @_4", "INSERT INTO @_9 VALUES (9, 7)")
 			s.quiesce("cache wait @ --within 1m", 0)
 			s.redis.Do("SET", "user:7:orders", pickled)
@@ -293,15 +293,6 @@ func TestShards_AdoptedKeyWithRowsInSeveralFollowsWhenOneLeaves(t *testing.T) {
 			t.Errorf("the key has stayed after %s", name)
 		}
 	}
-}
-
-// applyMapping stores a mapping without a plan.
-func (s *scene) applyMapping(text string) {
-	file := filepath.Join(s.t.TempDir(), "mapping.yaml")
-	if err := os.WriteFile(file, []byte(s.named(text)), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-	s.quiesce("mapping apply @ -f '"+file+"'", 0)
 }
 
 func TestShards_OneGetsUnsignedIDs(t *testing.T) {

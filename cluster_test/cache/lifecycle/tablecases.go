@@ -1,8 +1,6 @@
 package lifecycle
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -78,14 +76,10 @@ func tableCases() []trial {
 		cascade("a cascade updates rows", "ON UPDATE CASCADE", "UPDATE @_users SET id = 30 WHERE id = 3"),
 		{name: "the mapping gets another column", play: func(s *scene) string {
 			s.begin()
-			file := filepath.Join(s.t.TempDir(), "mapping.yaml")
 			text := "{source: main, target: cache, table: @, primary_key: [id], key: '@:{id}', mode: write_through, encoding: json, owns_prefix: true, " +
 				"columns: [{name: id}, {name: price}, {name: note}, {name: owner}]}"
-			if err := os.WriteFile(file, []byte(s.named(text)), 0o600); err != nil {
-				s.t.Fatal(err)
-			}
 			s.withOwner = true
-			s.quiesce("mapping apply @ -f '"+file+"'", 0)
+			s.applyMapping(text)
 			s.exec("UPDATE @ SET owner = 9")
 			return s.judge(changedTable)
 		}},

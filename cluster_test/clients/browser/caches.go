@@ -157,6 +157,7 @@ func (w *world) changesAndRemovesCache(t harness.T) {
 	w.exec(t, "CREATE TABLE notes (id INT PRIMARY KEY, body TEXT, token TEXT)")
 	w.exec(t, "INSERT INTO notes VALUES (1, 'hello', 'x')")
 	w.Must(t, "echo '{name: shop, caches: {notes: {exclude: [token], owns_prefix: true}}}' | quiesce apply -f - --yes")
+	w.exec(t, "ALTER TABLE notes ADD mood INT")
 	w.open(t, "cache?name=notes")
 	w.await(t, "declares this cache", "Changes", "Delay, at most")
 	w.shoot(t, "cache-declared")
@@ -164,6 +165,9 @@ func (w *world) changesAndRemovesCache(t harness.T) {
 	w.await(t, "The plan")
 	if !must(t, w.tab, chromedp.Evaluate[bool](`document.querySelector("[name=owns_prefix]").checked`)) {
 		t.Error("the cache owns its keys, and the box is not ticked")
+	}
+	if got := must(t, w.tab, chromedp.Evaluate[string](`[...document.querySelectorAll("[name=exclude]:checked")].map(box => box.value).join()`)); got != "token" {
+		t.Errorf("the form leaves out %q, want only the column that is excluded", got)
 	}
 	w.press(t, "Keys expire after", "1h")
 	w.press(t, "Change the cache", enter)

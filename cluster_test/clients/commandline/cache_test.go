@@ -74,7 +74,7 @@ func TestCLI_MappingOfADistantMySQL(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	q.must(t, 0, "--timeout", "1m", "mapping", "apply", "things", "-f", spec)
+	q.must(t, 0, "--timeout", "1m", "mapping", "check", "things", "-f", spec)
 	if took := time.Since(began); took < 3*time.Second {
 		t.Errorf("it took only %s, so the first attempt was enough", took)
 	}

@@ -3,12 +3,15 @@ package binlog
 import (
 	"slices"
 	"strings"
+
+	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
 // alteration has what an ALTER TABLE does to columns and foreign keys. Names of columns are in lower case.
 type alteration struct {
 	added, removed []string // a renamed column is in both
 	dropped        []string // the removed columns that were not renamed
+	renamed        []mapping.Rename
 	redefined      []definition
 	moves          bool // columns may have other places in a row afterwards
 
@@ -222,6 +225,7 @@ func (a *alteration) add(d definition, hasPlace, mayExist bool) {
 func (a *alteration) rename(from, to string) {
 	if to = strings.ToLower(to); to != from {
 		a.removed, a.added = append(a.removed, from), append(a.added, to)
+		a.renamed = append(a.renamed, mapping.Rename{From: from, To: to})
 	}
 }
 
@@ -288,4 +292,10 @@ func clauses(tokens []token) (all [][]token) {
 		}
 	}
 	return append(all, tokens[start:])
+}
+
+// Renamed is a column that has got another name in one of the tables of a mapping.
+type Renamed struct {
+	Mapping string
+	mapping.Rename
 }

@@ -173,6 +173,7 @@ func (s *Stream) publishPlan() {
 	b := &s.batch
 	b.Reshaped = slices.Compact(slices.Sorted(slices.Values(append(b.Reshaped, s.reshaped...))))
 	b.Dependencies, b.shapes, s.reshaped = s.dependencies, s.shapes(), nil
+	b.Renamed, s.renamed = append(b.Renamed, s.renamed...), nil
 }
 
 // finishSchemaCatchUp acts when the stream has passed all statements that the descriptions may reflect. It forgets the former foreign keys, and

@@ -77,6 +77,8 @@ type Batch struct {
 	// Reshaped has the mappings for which DDL has changed a table that they depend on. If that may have changed their values,
 	// they are in Whole, too.
 	Reshaped []string
+	// Renamed has the columns that DDL has renamed in the tables of each mapping.
+	Renamed []Renamed
 	// Dependencies has those of all mappings at the position. It is nil if there was no DDL, except in the first batch.
 	Dependencies map[string]Dependencies
 
@@ -183,11 +185,12 @@ type Stream struct {
 	imaged           map[string]bool    // the mappings whose keys may come with images
 	shards           map[string]members // by mapping
 	dependencies     map[string]Dependencies
-	reshaped         []string // not yet in the batch
-	schemaCaughtUpAt Offset   // see Stream.settle; zero if nothing waits for that
-	doubted          []string // the mappings whose rows may have been misread
-	knownEnd         Offset   // of the log, at the last description
-	visibleTo        Offset   // all earlier commits are visible; only known without GTIDs
+	reshaped         []string  // not yet in the batch
+	renamed          []Renamed // likewise
+	schemaCaughtUpAt Offset    // see Stream.settle; zero if nothing waits for that
+	doubted          []string  // the mappings whose rows may have been misread
+	knownEnd         Offset    // of the log, at the last description
+	visibleTo        Offset    // all earlier commits are visible; only known without GTIDs
 	unconfirmed      unconfirmed
 	early            earlyShapes
 	past             past

@@ -47,6 +47,9 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 		if !spared {
 			s.noteMigrated(m.name)
 		}
+		for _, rename := range e.renamed {
+			s.renamed = append(s.renamed, Renamed{Mapping: m.name, Rename: rename})
+		}
 	}
 
 	for _, name := range t.reached() {

@@ -233,10 +233,12 @@ func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now
 	ctx, cancel := context.WithTimeout(ctx, tablesCheckedWithin)
 	defer cancel()
 	found, present, err := c.compare(ctx, record)
+	if err == nil {
+		found = WithExclusions(record, found, present)
+	}
 	if err != nil || found == nil {
 		return record, present, err
 	}
-	found.Gained = mapping.SpecOf(record.Spec).Gained(record.Gained, record.Columns, found.Columns)
 	results, err := c.log.Propose(ctx, fsm.Op{Command: *found})
 	if errors.Is(err, leader.ErrNotLeader) {
 		return record, present, err // the leader checks by itself

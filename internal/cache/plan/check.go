@@ -64,6 +64,7 @@ func (d *checking) check(ctx context.Context) (err error) {
 	}
 	d.noteOwnership()
 	d.noteExpiry()
+	d.notePublished()
 	d.noteChanges()
 	d.noteKeys()
 	if err := d.noteMigration(ctx, migrated); err != nil {
@@ -176,6 +177,24 @@ func columnCount(spec mapping.Spec) int {
 		count += len(parent.Columns)
 	}
 	return count
+}
+
+// notePublished names the columns of a cache that begins to write a table's values. Otherwise the changes name the further ones.
+func (d *checking) notePublished() {
+	hasPublished := d.sameTable() && d.old.Mode != mapping.Invalidate
+	if hasPublished || d.spec.Mode == mapping.Invalidate {
+		return
+	}
+
+	var names []string
+	for _, t := range d.valueTables() {
+		for _, c := range *t.cached {
+			names = appendNew(names, []string{t.prefix + c.Name})
+		}
+	}
+	if len(names) > 0 {
+		d.plan.Notes = slices.Insert(d.plan.Notes, 0, api.CacheNote{Topic: "columns", Text: strings.Join(names, ", ")})
+	}
 }
 
 // noteChanges puts the changes of an existing cache before all other notes.

@@ -95,14 +95,19 @@ func (d *draft) completeValues() error {
 	if d.spec.Mode == mapping.Invalidate {
 		return nil
 	}
+	if err := d.followLayouts(); err != nil {
+		return err
+	}
 
 	for _, t := range tables {
 		if err := d.questionSecrets(t); err != nil {
 			return err
 		}
+		d.warnOfOwnCaches(t)
 		d.addColumns(t)
-		if len(*t.cached) == 0 && len(d.unmatched) > 0 {
-			return invalid("exclude names %s, which may be any column of %s under another name; list the columns to cache", d.unmatched[0], t.Name)
+		isWithheld := func(c mapping.Column) bool { return d.whyWithheld(t, c) != "" }
+		if len(*t.cached) == 0 && len(d.exclude) > 0 && slices.ContainsFunc(columnsOf(t.Table), isWithheld) {
+			return invalid("any column of %s may be an excluded one under another name; list the columns to cache", t.Name)
 		}
 		for i := range *t.cached {
 			d.completeColumn(t, &(*t.cached)[i])

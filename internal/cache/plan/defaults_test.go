@@ -55,18 +55,19 @@ func TestEntry_ExclusionHoldsBackOnlyWhatMayBeItsColumn(t *testing.T) {
 	for _, c := range []struct{ first, migrations, entry, want string }{
 		{excluding, "drop salary", "apply {embed: [posts]}", "id email height photo posts.id posts.user_id posts.draft"},
 		{excluding, "drop salary; add city", "apply {}", "id email height photo city"},
-		{excluding, "rename salary rank", "apply {}", "id email rank height photo"}, // as after a drop and an add in one step
-		{excluding, "rename salary pay", "apply {table: members}", "id email pay height photo"},
+		{"apply {exclude: [salary]}", "rename salary rank", "apply {}", "id email rank height photo"}, // as after a drop and an add in one step
+		{excluding, "rename salary rank", "apply {}", "id email height photo"},
+		{excluding, "rename salary pay", "apply {table: members}", "id email height photo"},
 		{excluding, "", "apply {table: members}", "id email height photo"},
 		{excluding, "rename salary salary_old; add salary int", excluding, "id email height photo"},
 		{excluding, "replace salary salary_old", excluding, "id email height photo"},
 		{excludingLast, "replace photo photo_old; add city", excludingLast, "id email salary height city"},
 		{excludingLast, "add photo_small blob", excludingLast, "id email salary height photo_small"},
-		{excluding, "insert base_salary", excluding, "id email base_salary height photo"},
+		{excluding, "insert base_salary", excluding, "id email height photo"},
 		{excluding, "drop salary; add salary_band", "apply {}", "id email height photo salary_band"},
 		{excluding, "add salary_band", excluding, "id email height photo salary_band"},
 		{"apply {columns: [id]}", "rename salary base_salary; add salary int", "apply {exclude: [salary]}", "id email base_salary height photo"},
-		{excluding, "rename email salary_note", excluding, "id salary_note height photo"},
+		{excluding, "rename email salary_note", excluding, "id height photo"}, // it stands where the password would
 		{"apply {adopt: ['u:{id}'], exclude: [salary]}", "drop salary; add city", "apply {overwrite: true}", "id email height photo city"},
 	} {
 		w := newWorld(t)

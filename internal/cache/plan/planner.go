@@ -95,9 +95,11 @@ func (p *Planner) declare(ctx context.Context, name string, record fsm.Mapping, 
 		ConfirmsKeyForm: asked.ConfirmKeyForm}
 	d.inheritsFold = len(asked.Spec) == 0
 
-	if err := (&stating{Planner: p, draft: d, asked: asked, permit: permit}).state(ctx); err != nil {
+	first := &stating{Planner: p, draft: d, asked: asked, permit: permit}
+	if err := first.state(ctx); err != nil {
 		return d, err
 	}
+	first.findOwnCaches(ctx)
 	return d, d.complete()
 }
 

@@ -247,7 +247,7 @@ func TestExclude_OfAColumnThatDoesNotExistPublishesNothingThatWasMeant(t *testin
 		"apply {exclude: [salary photo]}; drop salary; again; add nick; again":           "id email height nick",
 		"add a_b; apply {exclude: [a_b]}; rename a_b aB; again":                          "id email salary height photo",
 		"apply {exclude: [password, salary]}; drop salary; again; add nick; again":       "id email height photo nick",
-		"apply {exclude: [password, salary]}; rename salary pay; again; add nick; again": "id email height photo",
+		"apply {exclude: [password, salary]}; rename salary pay; again; add nick; again": "id email height photo nick",
 	} {
 		h := &history{world: newWorld(t), excluded: map[string]bool{}}
 		entry := ""

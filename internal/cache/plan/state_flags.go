@@ -46,6 +46,7 @@ func (d *stating) stateFlags(ctx context.Context) error {
 
 	d.keepParents(present.Parents)
 	d.asked.Columns = d.spellOut(d.asked.Columns)
+	d.named = d.asked.Columns
 	if d.added, err = d.takeParentColumns(); err != nil {
 		return err
 	}
@@ -123,7 +124,6 @@ func withoutEmpty(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" })
 }
 
-// takeMode also opens the settings that have no meaning in the new mode.
 func (d *stating) takeMode() error {
 	mode := mapping.Mode(d.asked.Mode)
 	switch {
@@ -142,13 +142,20 @@ func (d *stating) takeMode() error {
 		d.spec.MayBeAbsent = appendNew(d.spec.MayBeAbsent, d.asked.MayBeAbsent)
 	}
 
+	d.changeMode(mode)
+	return nil
+}
+
+// changeMode also opens the settings that have no meaning in the new mode.
+func (d *stating) changeMode(mode mapping.Mode) {
 	if mode == "" || mode == d.spec.Mode {
-		return nil
+		return
 	}
 	if mode == mapping.Invalidate { // these settings are about values that Quiesce writes
 		s := &d.spec
 		s.Columns, s.Encoding, s.OnWrongType, s.Presence = nil, "", "", ""
 		s.TTLMillis, s.TTLJitter, s.NegativeTTLMillis = 0, 0, 0
+		s.Where = nil
 	} else if d.spec.Mode == mapping.Invalidate {
 		d.spec.Compare, d.spec.Columns = nil, nil
 		d.spec.IgnoreChanges = nil
@@ -158,7 +165,6 @@ func (d *stating) takeMode() error {
 	if d.spec.Mode = mode; !d.spec.ReadersFill() {
 		d.spec.RepeatAfterMillis = nil
 	}
-	return nil
 }
 
 // present returns a copy of the present specification, with the new names of the columns that the request calls renamed.

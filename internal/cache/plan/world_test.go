@@ -114,14 +114,15 @@ func (c tableChecks) Check(ctx context.Context, name string) {
 	if !exists {
 		return
 	}
-	seen := fsm.ObserveTable{Mapping: name, Index: record.Index}
+	seen := fsm.ObserveTable{Mapping: name, Index: record.Index, Columns: record.Columns}
 	if checked, err := c.w.Check(ctx, name, record.Spec); err != nil {
 		seen.Changed = "it does not fit"
 	} else {
 		seen.Columns = checked.Columns
-		seen.Gained = mapping.SpecOf(record.Spec).Gained(record.Gained, record.Columns, checked.Columns)
 	}
-	c.w.log(seen)
+	if found := catalog.WithExclusions(record, &seen, nil); found != nil {
+		c.w.log(*found)
+	}
 }
 
 func (w *world) log(command fsm.Command) {
@@ -204,9 +205,17 @@ func (w *world) request(line string) api.CacheRequest {
 	command, rest, _ := strings.Cut(line, " ")
 	switch command {
 	case "-f":
-		spec, _, err := appfile.DecodeSpec([]byte(rest))
+		spec, lines, err := appfile.DecodeSpec([]byte(rest))
 		w.must(err)
-		return api.CacheRequest{Spec: encoded(spec)}
+		var all map[string]json.RawMessage
+		w.must(json.Unmarshal(encoded(spec), &all))
+		named := map[string]json.RawMessage{}
+		for setting := range lines {
+			if !strings.ContainsAny(setting, ".[") {
+				named[setting] = all[setting]
+			}
+		}
+		return api.CacheRequest{Spec: encoded(named)}
 	case "apply":
 		app, err := appfile.Read([]string{appfile.Stdin}, strings.NewReader("caches:\n  users: "+rest))
 		w.must(err)
