@@ -2,6 +2,7 @@ package redisquiesce_test
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"os"
 	"os/exec"
@@ -23,6 +24,7 @@ const startWithin = 20 * time.Second
 
 func TestMain(m *testing.M) {
 	logging.Disable()
+	slog.SetLogLoggerLevel(slog.LevelError) // each typed cache without a cluster warns of that, which would bury a failure
 	pool.Use()
 	// After refused connections, go-redis notices only once a second that its client was closed.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial"))
