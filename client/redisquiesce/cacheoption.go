@@ -58,7 +58,7 @@ func GuardPrefix(prefix string) CacheOption { return func(o *cacheOptions) { o.g
 func LeaseFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.lease = d } }
 
 // WaitFor sets how long callers wait for another process's load before one more process loads, and how long they wait for a token:
-// 3 s by default. For callers with a deadline, one more process loads after each tenth of their time, if that is sooner.
+// 3 s by default. For callers with a deadline, the first further load begins after a tenth of their time, if that is sooner.
 func WaitFor(d time.Duration) CacheOption { return func(o *cacheOptions) { o.wait = d } }
 
 // LoadFor limits one load: 10 s by default. No caller's context ends a load, because others may wait for it. If a loader

@@ -73,10 +73,10 @@
 //	C2 Fetch returns nothing older than an Invalidate that returned before the call, in any process.
 //	   (TestFetch_WhoComesAfterAnInvalidateDoesNotJoinAnOlderLoad) FetchAfter returns nothing older than the event.
 //	   (TestFetchAfter_TakesWhatTheEventHasReachedAndLoadsElse)
-//	C3 One loads, the others wait, in one process and in all. (TestFetch_AStampedeOfThreeProcessesLoadsOnce) Each time that
+//	C3 One loads, the others wait, in one process and in all. (TestFetch_AStampedeOfThreeProcessesLoadsOnce) When
 //	   callers have waited for WaitFor, or for a tenth of their time, one more process loads, and all get the value that arrives first.
 //	   (TestTurn_SlowLoadGetsOneMoreLoaderAtATime, TestTurn_LoadThatHangsIsReplacedForAllWaiters,
-//	   TestPatience_LoaderBeginsWithNineTenthsOfItsCallersTime)
+//	   TestPatience_LoaderBeginsWithNineTenthsOfItsCallersTime, TestColdKey_CostsWhatItsGridRecords)
 //	C4 No lease remains of a load that failed, panicked or was canceled. (TestFetch_AFailedLoadGivesTheLeaseBack,
 //	   TestFetch_WhatNobodyWaitsForIsGivenUp)
 //	C5 A reader never shortens the life of a guard. (TestCache_AGuardNeverLivesShorterBecauseOfAReader)

@@ -190,7 +190,7 @@ func (c *Cache) Stats() CacheStats {
 }
 
 // Fetch returns the value of a key from Redis. If there is none, it calls load and caches the result for ttl.
-// Concurrent callers share one load, also between processes. After each WaitFor, or tenth of the callers' time, one more process loads.
+// Concurrent callers share one load, also between processes. After WaitFor, or a tenth of the callers' time, one more process loads.
 // The value is never older than an Invalidate that returned before the call, in any process. Redis gets a third of the time that ctx
 // has left, and at most AnswerWithin for an answer. After that, and while Redis is down, Fetch loads, at most DirectLoads at a time.
 //

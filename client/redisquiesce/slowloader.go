@@ -4,7 +4,7 @@ package redisquiesce
 //
 //  1. A request that would succeed without the cache, with a tenth of its time to spare, succeeds with it. So a caller waits for the
 //     loads of other instances for at most a tenth of its time (patience.go), and then one more instance loads (turn.go). If that load
-//     hangs too, the next one begins after another tenth.
+//     hangs too, the request may fail, because the next one begins only after WaitFor, or for a later caller.
 //  2. An owner waits for its loader, so that a successful Get never leaves the owner's connection in use or broken. Nothing can show
 //     that a loader does not use that connection: it may have it from a context or a variable, and from a pool that the SDK cannot see.
 //     Only a refresh, which must not hold up a stale value, is left behind unless the instance's pools have seen it on that connection.

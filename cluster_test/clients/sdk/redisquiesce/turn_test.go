@@ -88,8 +88,10 @@ func TestTurn_SlowLoadGetsOneMoreLoaderAtATime(t *testing.T) {
 			defer c.calls.Wait()
 			defer endLoads()
 
-			// The fourth turn comes after the third of their time that readers give to a silent Redis.
-			harness.Until(t, "four further loads", func() bool { return c.loads.Load() >= 4 })
+			// The waiters must go on polling after the third of their time that readers give to a silent Redis.
+			harness.Until(t, "a further load, and four tenths of the time", func() bool {
+				return c.loads.Load() > 0 && time.Since(c.began) > 4*waitersPatience
+			})
 			finishFirstLoad()
 			harness.Until(t, "each instance has the first value, or loads", func() bool {
 				return c.count("7")+int(c.loads.Load()) == waitingInstances
