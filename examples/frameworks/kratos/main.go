@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/go-kratos/kratos/v2"
-	khttp "github.com/go-kratos/kratos/v2/transport/http"
+	"github.com/go-kratos/kratos/v3"
+	khttp "github.com/go-kratos/kratos/v3/transport/http"
 
 	"github.com/quiescehq/quiesce/client"
 )
