@@ -28,7 +28,7 @@ var frameworks = []framework{
 	{"laravel", "laravel/shop.php", `Cache::remember("product:$id", 3600, fn () => $loadProduct($id))`,
 		"laravel_database_laravel_cache:product:{id}", "laravel", true},
 	{"rails", "rails/shop.rb", `Rails.cache.fetch("product/#{id}", expires_in: 3600) { load_product.call(id) }`, "product/{id}", "cache", false},
-	{"node", "node/shop.cjs", "await cache.wrap(`product:${id}`, () => loadProduct(id), 3_600_000)", "keyv::keyv:product:{id}", "cache", true},
+	{"node", "node/shop.cjs", "await cache.wrap(`product:${id}`, () => loadProduct(id), 3_600_000)", "product:{id}", "cache", true},
 }
 
 func (f framework) source() string {
