@@ -51,10 +51,11 @@ func TestReleased_BackupsHaveRowsInEveryTableAndTheirStatesGoOn(t *testing.T) {
 		"a12df790": 1, // and so had its last prepared event
 		"529e82a8": 1, // as for a12df790
 		"d5a4366d": 1, // as for a12df790
+		"630e1642": 2, // both had ended
 	}
 	for commit, tables := range map[string]int{
 		"51764f6": 23, "48ad541": 26, "f84cec7": 26, "e30e4970": 27, "ef3ac436": 27, "7249c6a6": 29, "70544487": 28, "2d8b1220": 26,
-		"78b3b0cc": 26, "d2ee4c14": 26, "a12df790": 26, "529e82a8": 26, "d5a4366d": 26,
+		"78b3b0cc": 26, "d2ee4c14": 26, "a12df790": 26, "529e82a8": 26, "d5a4366d": 26, "630e1642": 29,
 	} {
 		s, header := releasedState(t, commit)
 		filled := 0

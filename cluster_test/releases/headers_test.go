@@ -17,7 +17,7 @@ func TestInMemory_TellsTheFillsOfAReleaseApartByTheirHeaders(t *testing.T) {
 	t.Parallel()
 	for _, recorded := range []string{
 		"d2ee4c14/large", "d2ee4c14/large_outer", "a12df790/large", "a12df790/large_outer", "529e82a8/large", "529e82a8/large_outer",
-		"d5a4366d/large", "d5a4366d/large_outer",
+		"d5a4366d/large", "d5a4366d/large_outer", "630e1642/large", "630e1642/large_outer",
 	} {
 		t.Run(recorded, func(t *testing.T) {
 			t.Parallel()

@@ -65,12 +65,13 @@ func TestTyped_ValuesOfEachFormAreHitsUntilADependencyGoes(t *testing.T) {
 	hitsUntilADependencyGoes(t, server, "a12df790", valuesRecordedAgain)
 	hitsUntilADependencyGoes(t, server, "529e82a8", valuesRecordedAgain)
 	hitsUntilADependencyGoes(t, server, "d5a4366d", valuesRecordedAgain)
+	hitsUntilADependencyGoes(t, server, "630e1642", valuesRecordedAgain)
 }
 
 // The loader of over_large:1 has read the later fill of large:1, so its lineage has the id of that fill.
 func TestTyped_ValueOverALargeOneIsAHitOnlyWithTheSameFill(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"529e82a8", "d5a4366d"} {
+	for _, commit := range []string{"529e82a8", "d5a4366d", "630e1642"} {
 		server := services.OwnRedis(t)
 		fillRedisAsRecorded(t, commit, server)
 

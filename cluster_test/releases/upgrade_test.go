@@ -37,8 +37,8 @@ var kindsOfCaches = map[string]string{
 // quietRow is a row that nothing changes. Its key in a cache that readers fill shows that the cache was not emptied.
 const quietRow = 100
 
-// formerRelease is the release before harness.LastRelease. Its nodes know level 11, which is too little to work beside them.
-const formerRelease = "529e82a8"
+// formerRelease is the release before harness.LastRelease. Its nodes know level 12, which is too little to work beside them.
+const formerRelease = "d5a4366d"
 
 func TestUpgrade_GoesForthAndBackUnderLoad(t *testing.T) {
 	tier.Full(t)

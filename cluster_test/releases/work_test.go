@@ -23,7 +23,7 @@ func TestFolder_NodeDeliversReconcilesAndRollsOutFromEachLevel(t *testing.T) {
 	}{
 		{level: "first", commit: "48ad541", cache: "notes", isNew: true},
 		{level: "middle", commit: "7249c6a6", cache: "notes"},
-		{level: "last", commit: "d5a4366d", cache: "late_current"},
+		{level: "last", commit: "630e1642", cache: "late_current"},
 	} {
 		t.Run(recorded.level, func(t *testing.T) {
 			t.Parallel()

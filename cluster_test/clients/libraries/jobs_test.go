@@ -81,7 +81,7 @@ func TestSchedule_RunThatFailsOrHangsIsNamedUntilTheNextSuccess(t *testing.T) {
 	}
 }
 
-func TestCronExample_SharesItsRunsWithTheCopiedCodeOfTheLastRelease(t *testing.T) {
+func TestCronExample_SharesItsRunsWithTheLastRelease(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := newWorld(t)

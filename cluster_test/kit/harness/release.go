@@ -18,7 +18,7 @@ import (
 )
 
 // LastRelease is the newest release, to which a cluster must be able to go back.
-const LastRelease = "d5a4366d"
+const LastRelease = "630e1642"
 
 // LastReleaseStaff is the folder in which that release has the test application of cluster_test/clients/libraries/staff.
 const LastReleaseStaff = "cluster_test/clients/libraries/staff"

@@ -38,7 +38,7 @@ func TestPrograms_OfEarlierReleasesBuild(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	harness.Build(t, harness.Checkout(t, "51764f6"), "cmd/node")
-	harness.Build(t, harness.Checkout(t, "529e82a8"), "cmd/node")
+	harness.Build(t, harness.Checkout(t, "d5a4366d"), "cmd/node")
 	buildRelease(t, harness.LastRelease)
 	harness.Build(t, harness.Checkout(t, harness.LastRelease), harness.LastReleaseStaff)
 	harness.Build(t, harness.Checkout(t, harness.LastRelease), cron)
@@ -67,7 +67,7 @@ func TestPrograms_OfTheExtraTestsBuild(t *testing.T) {
 	harness.Build(t, "", "cmd/quiesce")
 	harness.BuildAll(t, "examples/frameworks")
 
-	buildRelease(t, "529e82a8")
+	buildRelease(t, "d5a4366d")
 	buildRelease(t, harness.LastRelease)
 	harness.BuildAgainst(t, harness.Checkout(t, harness.LastRelease), oldClient)
 }
