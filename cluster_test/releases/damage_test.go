@@ -3,6 +3,7 @@ package releases
 import (
 	"bytes"
 	"compress/gzip"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -70,6 +71,19 @@ func TestBackup_DamageAndDoubtsOfAReleaseAreRestoredWhole(t *testing.T) {
 	hasDataOfLevel13(t, stateOf(t, c), prefixInSnapshot)
 }
 
+func TestFolder_LosesTheValuesOfItsDifferencesWhenTheUpgradeIsFinished(t *testing.T) {
+	t.Parallel()
+	c, _ := onFolder(t, "630e1642", "wal")
+	c.Nodes[0].Start()
+	c.AwaitReady()
+	hasDifferences(t, stateOf(t, c), prefixInSnapshot, true)
+
+	c.Must(harness.Request{Method: http.MethodPost, Path: "/v1/cluster/upgrade/finish"}, nil)
+	harness.Until(t, "the backup has no values", func() bool { return !bytes.Contains(c.Backup(c.Nodes[0]), []byte("70001")) })
+	hasDifferences(t, stateOf(t, c), prefixInSnapshot, false)
+	hasDataOfLevel13(t, stateOf(t, c), prefixInSnapshot)
+}
+
 // No node runs here, because a restore adds damage, and a hold ends after some seconds.
 func TestBackup_OfAReleaseHasItsDamageAndItsHold(t *testing.T) {
 	t.Parallel()
@@ -79,6 +93,7 @@ func TestBackup_OfAReleaseHasItsDamageAndItsHold(t *testing.T) {
 	must(t, err)
 
 	hasDamage(t, state, prefixInSnapshot)
+	hasDifferences(t, state, prefixInSnapshot, true)
 	held := lastRolloutOf(state, prefixInSnapshot+"held").Steps[0].Progress
 	if held.HeldUntil == 0 || !strings.Contains(held.Doubt, "GET /checkout") {
 		t.Errorf("got a hold until %d for %q, want one for the errors of GET /checkout", held.HeldUntil, held.Doubt)
@@ -123,8 +138,6 @@ func hasDataOfLevel13(t *testing.T, state *fsm.State, prefix string) {
 		t.Errorf("%smoved: got the former keys %+v, want one set with a cleanup", prefix, former)
 	}
 
-	hasDifferences(t, state, prefix)
-
 	// The release v2 failed all requests of its first instance.
 	r := lastRolloutOf(state, prefix+"condemned")
 	record, _ := state.Record(prefix + "condemned")
@@ -133,9 +146,12 @@ func hasDataOfLevel13(t *testing.T, state *fsm.State, prefix string) {
 	}
 }
 
-func hasDifferences(t *testing.T, state *fsm.State, prefix string) {
+func hasDifferences(t *testing.T, state *fsm.State, prefix string, hasValues bool) {
 	t.Helper()
 	for name, want := range differencesOfLevel13 {
+		if !hasValues {
+			want.table, want.cache = "", ""
+		}
 		var stored []fsm.Difference
 		state.Reconciliations(0, func(r fsm.Reconciliation) bool {
 			if r.Mapping == prefix+name && r.State == fsm.ReconciliationDone {
