@@ -46,8 +46,9 @@ func (w *world) startKeys(mode fsm.ReconciliationMode, confirmMs uint64) uint64 
 
 func (w *world) runKeys(mode fsm.ReconciliationMode, confirmMs uint64) fsm.Reconciliation {
 	w.t.Helper()
-	defer w.lead(w.task(nil))()
-	return w.ended(w.startKeys(mode, confirmMs))
+	task := w.task(nil)
+	defer w.lead(task)()
+	return w.withValues(task, w.ended(w.startKeys(mode, confirmMs)))
 }
 
 // stray returns the key of a row that never existed.
@@ -487,7 +488,7 @@ func TestKeys_KeyThatIsGivenTwiceCountsOnce(t *testing.T) {
 	t.Parallel()
 	w, _ := newKeyWorld(t, 10, nil)
 	orphans := w.plantKeys(4)
-	p := &reconciliation{config: w.config, log: w.log, limits: &serverLimits{}, progress: &progress{}, memory: &recollection{}, logged: w.log.reconciliation(w.startKeys(fsm.ReconciliationDryRun, 0))}
+	p := &reconciliation{values: &values{}, config: w.config, log: w.log, limits: &serverLimits{}, progress: &progress{}, memory: &recollection{}, logged: w.log.reconciliation(w.startKeys(fsm.ReconciliationDryRun, 0))}
 	if err := p.prepare(t.Context(), w.task(nil).Parts); err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func (t *Task) awaitOrphans(ctx context.Context, record fsm.Reconciliation, keys
 
 // orphanReader returns a reconciliation that reads by the same rules as the given one, and logs no checkpoint.
 func (t *Task) orphanReader(ctx context.Context, record fsm.Reconciliation) (*reconciliation, error) {
-	p := &reconciliation{values: t.values, config: t.config, log: t.Log, logger: t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping),
+	p := &reconciliation{values: &t.values, config: t.config, log: t.Log, logger: t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping),
 		progress: &progress{}, memory: &recollection{}, logged: record, removals: t.removals, limits: &t.limits, gauge: t.gauge}
 	if err := p.prepare(ctx, t.Parts); err != nil {
 		return nil, err

@@ -93,7 +93,7 @@ func (t *Task) runReconciliation(ctx context.Context, record fsm.Reconciliation)
 	logger := t.Logger.With("reconciliation", record.ID, "mapping", record.Mapping)
 	logger.Info("reconciliation runs", "mode", record.Mode, "rows", record.Counts.Rows)
 	for attempt := 0; ; attempt++ {
-		p := &reconciliation{values: t.values, config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
+		p := &reconciliation{values: &t.values, config: t.config, log: t.Log, logger: logger, progress: shown, logged: record, saved: time.Now(),
 			deliver: t.DeliverRead, relapses: t.relapsesOf(record.Revision), memory: t.memoryOf(record.ID),
 			shared: t.shared, removals: t.removals, incidents: t.Incidents,
 			passes: t.passes, limits: &t.limits, gauge: t.gauge, hasTurn: func() bool { return t.hasTurn(record.ID) }}

@@ -72,7 +72,7 @@ type Task struct {
 	gauge     *gauge
 	agreement *agreement
 	spots     *spots
-	values    *values
+	values    values
 
 	mu       sync.Mutex
 	under    map[uint64]*progress // working reconciliations
@@ -93,8 +93,7 @@ func New(config Config, parts Parts) (*Task, error) {
 		passes:   parts.newPasses(),
 		gauge:    &gauge{config: config, log: parts.Log, isSaturated: isSaturated, latencies: map[string][]latencyReading{}},
 		relapses: map[uint64]*compare.Relapses{}, memories: map[uint64]*recollection{},
-		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources),
-		values: &values{of: map[uint64]map[fsm.Difference]fsm.Difference{}}}, nil
+		under: map[uint64]*progress{}, agreement: newAgreement(config.SamplesPerSecond), spots: newSpots(parts.Sources)}, nil
 }
 
 // Name is the task's name in logs.

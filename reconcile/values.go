@@ -40,6 +40,10 @@ func (v *values) take(command fsm.Command) fsm.Command {
 func (v *values) remember(id uint64, samples []fsm.Difference) (logged []fsm.Difference) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if v.of == nil {
+		v.of = map[uint64]map[fsm.Difference]fsm.Difference{}
+	}
+
 	for _, d := range samples {
 		if v.of[id] == nil {
 			v.of[id] = map[fsm.Difference]fsm.Difference{}

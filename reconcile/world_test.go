@@ -362,8 +362,21 @@ func (w *world) ended(reconciliation uint64) fsm.Reconciliation {
 // run runs one reconciliation from beginning to end.
 func (w *world) run(mode fsm.ReconciliationMode, limit, confirmMs uint64) fsm.Reconciliation {
 	w.t.Helper()
-	defer w.lead(w.task(nil))()
-	return w.ended(w.start(mode, limit, confirmMs))
+	task := w.task(nil)
+	defer w.lead(task)()
+	return w.withValues(task, w.ended(w.start(mode, limit, confirmMs)))
+}
+
+// withValues returns a reconciliation as a person sees it. The state itself must have no values.
+func (w *world) withValues(task *Task, p fsm.Reconciliation) fsm.Reconciliation {
+	w.t.Helper()
+	p, isWhole := task.WithValues(p)
+	w.log.View(func(s *fsm.State) {
+		if s.HasValues() || !isWhole {
+			w.t.Errorf("the state has values: %t, and the task has them all: %t", s.HasValues(), isWhole)
+		}
+	})
+	return p
 }
 
 // cache accesses Redis without the tested package, in pipelines.

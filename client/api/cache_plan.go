@@ -67,7 +67,7 @@ type CacheRequest struct {
 type CacheBeside struct {
 	Name    string          `json:"name" maxLength:"63"`
 	Spec    json.RawMessage `json:"spec,omitempty"`
-	Exclude []string        `json:"exclude,omitempty" maxItems:"256"`
+	Exclude []string        `json:"exclude,omitempty" maxItems:"256" doc:"The columns that it leaves out"`
 }
 
 // CachePlan describes what a [CacheRequest] would do.
