@@ -252,7 +252,8 @@ func (n *Node) depart(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ShutdownTimeout)
 	defer cancel()
 	n.log.Info("stopping", "on_sigterm", n.cfg.OnSIGTERM, "drain_delay", n.cfg.DrainDelay)
-	d := n.replica.Depart(ctx, replica.DepartConfig{DrainDelay: n.cfg.DrainDelay, QuorumWait: n.cfg.QuorumWait, StopOnly: n.cfg.OnSIGTERM == "stop"})
+	d := n.replica.Depart(ctx, replica.DepartConfig{DrainDelay: n.cfg.DrainDelay, QuorumWait: n.cfg.QuorumWait, StopOnly: n.cfg.OnSIGTERM == "stop",
+		Settle: n.present.Load().failovers.CoverWrites})
 	switch {
 	case d.Left:
 		n.log.Info("left the cluster; the next start joins it again")

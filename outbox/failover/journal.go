@@ -11,9 +11,15 @@ import (
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 )
 
-// Journal is the log of the tasks that write to targets, or log the progress of such writes. To the first entry after a write, it adds
-// the revision that a marker must have to prove that write. A new leader remembers no deliveries, so that revision is all it has to
-// judge a restarted target. Entries that follow no write, as while the target is down, require nothing further.
+// Journal is the log of the tasks that write to targets, or log the progress of such writes. A new leader remembers no deliveries, so it
+// judges a restarted target by two numbers: the revision Written in the state, and the revision of the marker in Redis.
+//
+//  1. A delivery writes to Redis while the state is at revision 40.
+//  2. The journal adds Written = 41 to the next entry. Entries that follow no write, as while Redis is down, add nothing.
+//  3. The leader's next look advances the marker to 41. After a reboot, a lower marker means that Redis may have lost that write.
+//  4. If the leader stops before that look, it advances the marker when its term has ended, also for entries that are not committed yet.
+//  5. If Redis stops first, and the marker stays at 38, the stopping cluster turns the rows that it has delivered since then into events
+//     again, and lowers Written to 38. The next leader then finds the marker high enough, and delivers those rows.
 //
 // A Journal must not be copied after its first use. Its methods may be called from any goroutine.
 type Journal struct {
@@ -149,11 +155,14 @@ func requiredRevision(s *fsm.State, target string) uint64 {
 	if server, _ := s.Server(fsm.ServerTarget, target); server.Written != 0 {
 		return server.Written
 	}
-	return lastWritten(s)
+	return lastDelivery(s)
 }
 
-// lastWritten returns the revision of the last entry that may have followed writes to any target. It stands in for the journal of a target
-// that has none yet, as in an old data folder. Rows that are delivered without events only move the position in a binary log, or the cursor of a fill or a fan-out.
-func lastWritten(s *fsm.State) uint64 {
+// lastDelivery returns the revision of the last entry that may have followed writes to any target. Rows that are delivered without events
+// only move the position in a binary log, or the cursor of a fill or a fan-out.
+//
+// All markers advance with it, because the targets share the memory of recent rows, which an old marker would soon outlast. It also
+// stands in for the journal of a target that has none yet, as in an old data folder.
+func lastDelivery(s *fsm.State) uint64 {
 	return max(s.Modified("events"), s.Modified("positions"), s.Modified("reconciliations"), s.Modified("fan_outs"), s.Modified("repeat_batches"))
 }

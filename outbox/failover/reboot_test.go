@@ -3,7 +3,9 @@ package failover
 import (
 	"context"
 	"testing"
+	"time"
 
+	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
@@ -37,6 +39,11 @@ func (w *marked) deliver(row fsm.RowRef) {
 	w.writes.Add(1)
 	w.remembers(true, row)
 	w.progress()
+}
+
+func (w *marked) announceStop() {
+	w.Must(w.t, fsm.PutNode{Node: fsm.Node{ID: "n3"}})
+	w.Must(w.t, fsm.MarkLeaving{ID: "n3", WithinMs: 600_000})
 }
 
 // minority is the log of a leader that has lost its quorum. It keeps the entries that the next leader will commit.
@@ -78,8 +85,9 @@ func TestReboot_NeedsARepairOnlyIfRedisHasLostWrites(t *testing.T) {
 		}, 1},
 		"Redis stops first, and starts last": {func(w *marked, stopRedis, startRedis func()) {
 			stopRedis()
+			w.announceStop()
 			for range 3 {
-				w.watch.look(w.t.Context())
+				w.watch.lookOrRequeue(w.t.Context())
 				w.progress()
 				w.watch.markLast(w.t.Context())
 				w.newTerm()
@@ -133,7 +141,8 @@ func TestReboot_WriteAfterAnOutageOfRedisCountsAgain(t *testing.T) {
 	w.deliver(writtenRow)
 	server.Do("SAVE")
 	server.Kill()
-	w.watch.look(t.Context())
+	w.announceStop()
+	w.watch.lookOrRequeue(t.Context())
 
 	server.Start()
 	w.deliver(laterRow)
@@ -144,20 +153,34 @@ func TestReboot_WriteAfterAnOutageOfRedisCountsAgain(t *testing.T) {
 	w.wantNeeds("orders pages")
 }
 
-func TestReboot_RedisThatOnlyHangsGetsNoFurtherWork(t *testing.T) {
+// Redis answers nothing while it saves its data before it exits.
+func TestReboot_SilentRedisGetsFurtherWorkOnlyFromAStoppingCluster(t *testing.T) {
 	t.Parallel()
-	server := services.OwnRedis(t)
-	w := newMarked(t, rediscache.Config{Addr: server.Addr})
-	w.deliver(writtenRow)
-	w.look()
-	w.deliver(writtenRow)
+	for isStopping, want := range map[bool]int{false: 0, true: 1} {
+		server := services.OwnRedis(t)
+		w := newMarked(t, rediscache.Config{Addr: server.Addr})
+		w.deliver(writtenRow)
+		w.look()
+		w.deliver(writtenRow)
+		if isStopping {
+			w.announceStop()
+		}
 
-	server.Freeze()
-	defer server.Thaw()
-	w.watch.task.config.CallTimeout /= 10
-	w.watch.look(t.Context())
-	if got := w.pending(); got != 0 {
-		t.Errorf("%d rows are delivered again, want none", got)
+		// The rows must be queued while the call still waits, because the node may be gone by its end.
+		w.watch.awaitTarget(t.Context(), func() {
+			time.Sleep(2 * answerWithin)
+			harness.Until(t, "the rows are queued", func() bool { return w.pending() >= want })
+		})
+		if got := w.pending(); got != want {
+			t.Errorf("a node is stopping: %t, and %d rows are delivered again, want %d", isStopping, got, want)
+		}
+
+		server.Do("SAVE")
+		server.Kill()
+		server.Start()
+		w.newTerm()
+		w.look()
+		w.wantNeeds(map[bool]string{false: "orders pages", true: ""}[isStopping])
 	}
 }
 
@@ -185,7 +208,8 @@ func TestReboot_EventsMakeUpOnlyForThisLeadersWrites(t *testing.T) {
 
 			play(w, server)
 			server.Kill()
-			w.watch.look(t.Context())
+			w.announceStop()
+			w.watch.lookOrRequeue(t.Context())
 			server.Start()
 			w.newTerm()
 			w.look()

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -30,6 +31,12 @@ type targetWatch struct {
 	target Target
 	judge
 	watermarks
+
+	requeueAt time.Time // no attempt begins earlier
+
+	// Any goroutine may read these.
+	isServing atomic.Bool
+	coveredAt atomic.Pointer[time.Time] // when the last look began that advanced the markers, or the last attempt to do without them
 }
 
 func newTargetWatch(t *Task, name string) *targetWatch {
@@ -45,20 +52,22 @@ func (w *targetWatch) serve(ctx context.Context) {
 	defer ticker.Stop()
 	nodes, stop := w.task.Log.Watch("nodes", "")
 	defer stop()
+	w.isServing.Store(true)
+	defer w.isServing.Store(false)
 
-	w.look(ctx)
+	w.lookOrRequeue(ctx)
 	for ctx.Err() == nil {
 		select {
 		case <-ticker.C:
 			ticker.Reset(w.lookEvery())
-			w.look(ctx)
+			w.lookOrRequeue(ctx)
 		case <-nodes:
 			ticker.Reset(w.lookEvery())
-			w.look(ctx)
+			w.lookOrRequeue(ctx)
 		case <-w.task.nudges[serverName{fsm.ServerTarget, w.name}]:
-			w.look(ctx)
+			w.lookOrRequeue(ctx)
 		case caches := <-w.task.Offers[w.name]:
-			w.publish(ctx, caches)
+			w.awaitTarget(ctx, func() { w.publish(ctx, caches) })
 		case <-ctx.Done():
 		}
 	}
@@ -79,9 +88,6 @@ func (w *targetWatch) look(ctx context.Context) {
 	defer cancel()
 	id, err := w.target.Identity(call)
 	w.noteIncident(call, id, err)
-	if hasStopped(err) {
-		w.requeueUnmarked(ctx)
-	}
 
 	isReadyPrimary := err == nil && id.Life != "" && id.Role == rediscache.RolePrimary && !id.Loading
 	needsWatching := used || markerRecord.Identity != ""
@@ -161,7 +167,7 @@ func onEachPrimary(id rediscache.Identity, words []string) string {
 // stampAt returns a stamp for the deliveries that have ended by now, which is the given time.
 func (w *targetWatch) stampAt(now time.Time) stamp {
 	made := stamp{run: w.run, after: now.Sub(w.began)}
-	w.task.Log.View(func(s *fsm.State) { made.revision = max(lastWritten(s), requiredRevision(s, w.name)) })
+	w.task.Log.View(func(s *fsm.State) { made.revision = max(lastDelivery(s), requiredRevision(s, w.name)) })
 	return made
 }
 

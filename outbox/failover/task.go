@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quiescehq/quiesce/fsm"
@@ -84,7 +85,7 @@ type Task struct {
 	addresses map[serverName]*address // does not change after New
 	sightings
 
-	lastWatches []*targetWatch // of the last run
+	watches atomic.Pointer[[]*targetWatch] // of the last run
 }
 
 // New checks the configuration; the error wraps [ErrConfig].
@@ -113,12 +114,13 @@ func (t *Task) Run(ctx context.Context) error {
 	watch := func(look func(context.Context), nudged <-chan struct{}) {
 		watches.Go(func() { leader.Every(ctx, t.config.Every, nudged, look) })
 	}
-	t.lastWatches = nil
+	var targets []*targetWatch
 	for name := range t.Targets {
 		w := newTargetWatch(t, name)
-		t.lastWatches = append(t.lastWatches, w)
+		targets = append(targets, w)
 		watches.Go(func() { w.serve(ctx) })
 	}
+	t.watches.Store(&targets)
 	for name, source := range t.Sources {
 		watch((&sourceWatch{task: t, name: name, source: source}).look, t.nudges[serverName{fsm.ServerSource, name}])
 	}

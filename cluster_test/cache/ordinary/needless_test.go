@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -52,23 +53,37 @@ func newBusyWorld(t *testing.T) (w *world, stop func()) {
 	return w, stop
 }
 
-func (w *world) parts() []part {
+// stopRedisSlowly makes Redis save when it stops, as it does by default, and take about so long for that, as with a lot of data.
+func (w *world) stopRedisSlowly(saveFor time.Duration) {
+	const ballast = 1_000 // keys, so that the time does not depend on the others
+	w.redis.Do("EVAL", "for n = 1, ARGV[1] do redis.call('SET', 'ballast:' .. n, '') end return 0", 0, ballast)
+	w.redis.Do("CONFIG", "SET", "save", "3600 1")
+	w.redis.Do("CONFIG", "SET", "rdb-key-save-delay", saveFor.Microseconds()/int64(len(w.redis.Keys("*"))))
+	w.redis.Stop()
+}
+
+// parts returns the processes. The next one stops while Redis still saves, until awaitRedis is called.
+func (w *world) parts(saveFor time.Duration) (_ []part, awaitRedis func()) {
+	var saving sync.WaitGroup
 	stopRedis := func() {
-		w.redis.Do("CONFIG", "SET", "save", "3600 1") // so that it saves when it stops, as it does by default
-		w.redis.Stop()
+		saving.Go(func() { w.stopRedisSlowly(saveFor) })
+		time.Sleep(rand.N(saveFor + time.Second))
 	}
 	parts := []part{{"MySQL", w.pair.StopMySQL, w.pair.StartMySQL}, {"Redis", stopRedis, w.redis.Start}}
 	for _, n := range w.cluster.Nodes {
 		parts = append(parts, part{n.ID, func() { n.Term(); n.Wait() }, n.Start})
 	}
-	return parts
+	return parts, saving.Wait
 }
 
 // rebootInRandomOrder stops all parts one after the other, and starts them in another order. It reports whether that has caused a repair.
 func (w *world) rebootInRandomOrder(t *testing.T, random *rand.Rand) (wasRepaired bool) {
-	earlier, parts := w.reconciliations(), w.parts()
-	story := []string{"leader " + w.cluster.Leader().ID}
+	saveFor := time.Duration(random.IntN(15_000)) * time.Millisecond
+	earlier := w.reconciliations()
+	parts, awaitRedis := w.parts(saveFor)
+	story := []string{"leader " + w.cluster.Leader().ID, "Redis saves for " + saveFor.String()}
 	for _, verb := range []string{"stop", "start"} {
+		awaitRedis()
 		random.Shuffle(len(parts), func(i, j int) { parts[i], parts[j] = parts[j], parts[i] })
 		for _, p := range parts {
 			story = append(story, verb+" "+p.name)
@@ -125,11 +140,13 @@ func TestReboot_OfEverythingAtOnceCausesNoRepair(t *testing.T) {
 	w, stop := newBusyWorld(t)
 	earlier := w.reconciliations()
 
-	w.redis.Do("CONFIG", "SET", "save", "3600 1")
+	var saving sync.WaitGroup
+	saving.Go(func() { w.stopRedisSlowly(8 * time.Second) })
+	time.Sleep(100 * time.Millisecond) // until it is silent
 	for _, n := range w.cluster.Nodes {
 		n.Term()
 	}
-	w.redis.Stop()
+	saving.Wait()
 	w.pair.StopMySQL()
 	for _, n := range w.cluster.Nodes {
 		n.Wait()

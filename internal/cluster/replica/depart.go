@@ -17,6 +17,9 @@ type DepartConfig struct {
 	DrainDelay time.Duration // between the announcement and leaving, so that clients and balancers stop using the node, and other stopping nodes announce themselves
 	QuorumWait time.Duration // how long to wait for another voter if stopping would cost the quorum
 	StopOnly   bool          // stop without leaving the cluster
+
+	// Settle is called after the drain, while a leader can still log entries. It may be nil.
+	Settle func(context.Context)
 }
 
 // Departure describes how a node has left.
@@ -53,6 +56,9 @@ func (r *Replica) Depart(ctx context.Context, cfg DepartConfig) Departure {
 	deadline := time.Now().Add(cfg.DrainDelay + r.leaveWithin())
 	if r.drain(ctx, cfg) != nil {
 		return Departure{Reason: "there was no time left to leave"}
+	}
+	if cfg.Settle != nil {
+		cfg.Settle(ctx)
 	}
 	if len(r.voters()) == 1 && r.voterIDs()[0] == r.cfg.NodeID {
 		return Departure{Reason: "the last voter cannot leave; its data folder keeps the state"}
