@@ -323,30 +323,12 @@ func TestCascade_WhoseKeysWaitForTheLogCostsAnAdoptedCacheNothing(t *testing.T) 
 	}
 }
 
-func TestCascade_IntoAWriteThroughCacheIsLimitedForAWholeTransaction(t *testing.T) {
-	t.Parallel()
-	tier.Full(t)
-	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 4), fill("offers", 100_001), "UPDATE offers SET shop = 1 + id % 4")
-	w.skipIfCascadesAreLogged()
-	w.put(owningSpecOf("offers"))
-	w.follow()
-
-	w.exec("BEGIN", "DELETE FROM shops WHERE id = 3", "DELETE FROM shops WHERE id = 4", "COMMIT")
-	if keys := w.expectNeeds(); len(keys) != 50_000 {
-		t.Errorf("got %d keys, want 50000", len(keys))
-	}
-
-	w.start() // with a new snapshot
-	w.expect("")
-	w.exec("BEGIN", "DELETE FROM shops WHERE id = 1", "DELETE FROM shops WHERE id = 2", "COMMIT")
-	w.expectNeeds("offers", "more than 50000")
-}
-
-func TestCascade_IntoALargeAdoptedCacheNamesEachRow(t *testing.T) {
+func TestCascade_IntoALargeWriteThroughCacheNamesEachRow(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
 	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 50_001), "UPDATE offers SET shop = 1")
-	w.followAdopted("offers")
+	w.put(owningSpecOf("offers"))
+	w.follow()
 
 	w.exec("DELETE FROM shops WHERE id = 1")
 	if keys := w.expectNeeds(); len(keys) != 50_001 {
@@ -354,32 +336,11 @@ func TestCascade_IntoALargeAdoptedCacheNamesEachRow(t *testing.T) {
 	}
 }
 
-func TestCascade_IntoALargeCacheWhoseRepairWouldAskNamesEachRow(t *testing.T) {
-	t.Parallel()
-	tier.Full(t)
-	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 100_002), "UPDATE offers SET shop = 1 + id % 2")
-
-	withOtherData := owningSpecOf("offers")
-	withOtherData.Encoding, withOtherData.Keep = mapping.String, []string{"offers:9*"}
-	for i, spec := range []mapping.Spec{specOf("offers"), withOtherData} {
-		w.put(spec)
-		w.follow()
-		w.exec(fmt.Sprint("DELETE FROM shops WHERE id = ", i+1))
-		if keys := w.expectNeeds(); len(keys) != 50_001 {
-			t.Errorf("got %d keys for %+v, want 50001", len(keys), spec)
-		}
-	}
-}
-
-func TestCascade_IntoALargeCacheThatWaitsNamesEachRow(t *testing.T) {
+func TestCascade_IntoALargeAdoptedCacheNamesEachRow(t *testing.T) {
 	t.Parallel()
 	tier.Full(t)
 	w, _ := ownWorld(t, shopsTable, offersTable, fill("shops", 9), fill("offers", 50_001), "UPDATE offers SET shop = 1")
-	w.put(owningSpecOf("offers"))
-	var record fsm.Mapping
-	w.log.View(func(s *fsm.State) { record, _ = s.Mapping("offers") })
-	w.log.Must(t, fsm.ObserveTable{Mapping: "offers", Index: record.Index, Changed: "column v is gone"})
-	w.follow()
+	w.followAdopted("offers")
 
 	w.exec("DELETE FROM shops WHERE id = 1")
 	if keys := w.expectNeeds(); len(keys) != 50_001 {

@@ -12,17 +12,10 @@ import (
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
-const (
-	lookupValuesMax = 500 // parents in one query
-
-	// writtenRowsMax limits the cascades of a transaction that a repair can replace: see [Stream.repairSuffices]. The keys of a
-	// larger one would hold up the changes of all other caches for seconds.
-	writtenRowsMax = 50_000
-)
+const lookupValuesMax = 500 // parents in one query
 
 var (
 	errCascadeTooLarge = fmt.Errorf("they are more than %d", keptRowsMax)
-	errRepairIsCheaper = fmt.Errorf("they are more than %d", writtenRowsMax)
 	errParentUnknown   = errors.New("the binary log lacks a column of a foreign key, or has it in a type that cannot be read")
 )
 
@@ -129,24 +122,12 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes par
 
 	s.current.cascades = true
 	s.current.cascaded = true
-	w := walk{from: from, into: &s.found, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes.all}},
-		budget: keptRowsMax, tooLarge: errCascadeTooLarge}
-	repairSuffices := s.repairSuffices(changes.mappings)
-	if repairSuffices {
-		w.budget, w.tooLarge = max(0, writtenRowsMax-s.current.writtenRows), errRepairIsCheaper
-		defer func() { s.current.writtenRows = writtenRowsMax - w.budget }()
-	}
-
-	known := len(s.found.keys)
+	w := walk{from: from, into: &s.found, seen: map[visit]bool{}, steps: []step{{table: parent, changes: changes.all}}, budget: keptRowsMax}
 	err := w.run(ctx)
-	if err != nil && err != errRepairIsCheaper { // the next events must not wait for the same failure
+	if err != nil { // the next events must not wait for the same failure
 		s.past.drop(from)
 	}
 	err = cmp.Or(err, w.skipped)
-	if err != nil && repairSuffices {
-		s.found.keys = s.found.keys[:known]
-		return err
-	}
 
 	// Even if some rows are unknown, each that was found is one key less about which a repair has to ask.
 	for _, step := range w.steps[1:] {
@@ -160,15 +141,6 @@ func (s *Stream) followCascade(ctx context.Context, parent *watched, changes par
 		}
 	}
 	return err
-}
-
-// repairSuffices reports whether a repair of some mappings can take the place of the keys of a cascade. It must run now, must delete
-// the keys of the deleted rows by itself, and must not destroy the correct values of an adopted cache.
-func (s *Stream) repairSuffices(mappings []string) bool {
-	return !slices.ContainsFunc(mappings, func(name string) bool {
-		spec := s.request.Mappings[name].Spec()
-		return spec.Mode == mapping.Invalidate || !spec.OwnsEveryRowKey() || s.request.Waits(name)
-	})
 }
 
 // addKeys adds the keys that a row has in the mappings of its table. exists reports whether the row has them from now on.
@@ -192,9 +164,8 @@ type walk struct {
 	steps []step
 	seen  map[visit]bool // foreign keys may form cycles
 
-	budget   int   // for further rows; negative if there were too many
-	tooLarge error // says so
-	skipped  error // why the children of some foreign key are unknown, although the snapshot can be read
+	budget  int   // for further rows; negative if there were too many
+	skipped error // why the children of some foreign key are unknown, although the snapshot can be read
 }
 
 // step has changes of one table.
@@ -272,7 +243,7 @@ func (w *walk) change(ctx context.Context, e *cascadingKey, values []version, be
 			return err
 		}
 		if w.budget < 0 {
-			return w.tooLarge
+			return errCascadeTooLarge
 		}
 	}
 

@@ -83,7 +83,7 @@
 // In memory are one batch, up to ten more of the present transaction, 8 MiB of images for each of the two, one event of at most
 // 130 MiB, and at most 32 MiB for unpacking a compressed transaction. Larger
 // events are skipped: rows then name their whole mappings, and a statement all mappings. Each of two snapshots remembers at most
-// 500,000 rows, and a cascade has at most a million, or 50,000 if it reaches only caches that Quiesce writes and owns. A row counts once more for each
+// 500,000 rows, and a cascade has at most a million. A row counts once more for each
 // 256 bytes of its keys. Up to a million keys wait for the end of a transaction with cascades, as many for their delivery, and as
 // many for the commits of XA transactions.
 //

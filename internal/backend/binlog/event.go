@@ -31,7 +31,6 @@ type transaction struct {
 	defines        bool   // it has DDL on a table that matters
 	cascades       bool   // it reads from a snapshot, so its keys wait for its end
 	cascaded       bool   // it has done so, even if it has ended
-	writtenRows    int    // that count for writtenRowsMax
 
 	changed bool     // it may have changed a table that matters
 	witness *witness // or nil
