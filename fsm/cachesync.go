@@ -286,7 +286,7 @@ type ObserveTable struct {
 	// Misfits replaces those of the mapping; nil leaves them unchanged.
 	Misfits *[]Misfit `cbor:"25,keyasint,omitempty" json:",omitempty"`
 
-	// ResidueGone ends the Residue of the mapping.
+	// ResidueGone ends the Residue of the mapping, except for its templates.
 	ResidueGone bool `cbor:"26,keyasint,omitempty" json:",omitempty"`
 
 	// Claim replaces that of the mapping; nil leaves it unchanged.
@@ -384,7 +384,9 @@ func (c ObserveTable) apply(s *cachesync) Result {
 		s.mappings.set(c.Mapping, m)
 	}
 	if c.ResidueGone {
-		m.Residue = nil
+		if m.Residue = (*Residue)(nil).WithTemplates(m.KeptTemplates()); m.Residue != nil {
+			m.Index = s.nextRevision() // the tasks notice only the end of a whole residue by themselves
+		}
 		s.mappings.set(c.Mapping, m)
 	}
 	if s.JoinsCauses() {

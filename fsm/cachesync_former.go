@@ -46,7 +46,25 @@ type Residue struct {
 
 	// Reformatted has the fields of a hash that readers fill, whose columns have got another type since, or have left the mapping.
 	Reformatted []FormerType `cbor:"5,keyasint,omitempty" json:",omitempty"`
+
+	// Templates has former keys that are still written like second keys. They outlast the rest, until [StopKeeping].
+	Templates []string `cbor:"6,keyasint,omitempty" json:",omitempty"`
 }
+
+// WithTemplates returns a residue with other templates, or nil if that has nothing. The receiver may be nil.
+func (r *Residue) WithTemplates(templates []string) *Residue {
+	changed := *cmp.Or(r, &Residue{})
+	if changed.Templates = templates; changed.IsZero() {
+		return nil
+	}
+	return &changed
+}
+
+// KeptTemplates returns the former keys that the cache still writes.
+func (m Mapping) KeptTemplates() []string { return cmp.Or(m.Residue, &Residue{}).Templates }
+
+// HasResidueInValues reports whether a repair of all rows has yet to remove something from the cache's keys.
+func (m Mapping) HasResidueInValues() bool { return m.Residue.WithTemplates(nil) != nil }
 
 // FormerType is a type that the column of a field has had. It is an alias, so that a Residue converts to that of package mapping.
 type FormerType = struct {
@@ -56,7 +74,7 @@ type FormerType = struct {
 
 // IsZero reports whether the keys can have nothing from earlier mappings.
 func (r Residue) IsZero() bool {
-	return len(r.Fields)+len(r.Types)+len(r.Lacks)+len(r.Reformatted) == 0 && !r.OtherExpiry
+	return len(r.Fields)+len(r.Types)+len(r.Lacks)+len(r.Reformatted)+len(r.Templates) == 0 && !r.OtherExpiry
 }
 
 // Succession says how a new revision of a mapping relates to the keys that Quiesce has written before.
@@ -74,6 +92,8 @@ type Succession struct {
 
 	Cleanup *NewCleanup `cbor:"8,keyasint,omitempty" json:",omitempty"` // goes with Leaves, and removes those keys
 	Gained  []string    `cbor:"9,keyasint,omitempty" json:",omitempty"` // see Mapping
+
+	Displaces []string `cbor:"10,keyasint,omitempty" json:",omitempty"` // other caches, which stop writing their former keys because it may have them
 }
 
 // Exclusions are the columns that must stay out of a cache, also when it takes all others.
@@ -104,6 +124,9 @@ func (s *State) succeed(old Mapping, by *Succession) *Residue {
 		return nil
 	}
 	s.forgetKeys(by.Takes)
+	for _, name := range by.Displaces {
+		s.keepOnly(name, nil)
+	}
 	if by.Leaves && old.Name != "" {
 		s.leaveKeys(old, by.Cleanup)
 		s.beginPlannedCleanups()
@@ -114,11 +137,36 @@ func (s *State) succeed(old Mapping, by *Succession) *Residue {
 func (s *cachesync) leaveKeys(m Mapping, planned *NewCleanup) {
 	left := FormerKeys{Mapping: m.Name, Token: s.nextToken(), Target: m.Target, Spec: m.Spec, Columns: m.Columns, Residue: m.Residue,
 		Tracked: m.Tracked, Planned: planned}
+	if len(m.KeptTemplates()) > 0 { // they have records of their own
+		left.Residue = m.Residue.WithTemplates(nil)
+	}
 	if s.formerKeys.len() >= formerKeysMax {
 		oldest := slices.MinFunc(s.FormerKeys(""), func(a, b FormerKeys) int { return cmp.Compare(a.Token, b.Token) })
 		s.formerKeys.delete(oldest.ID())
 	}
 	s.formerKeys.set(left.ID(), left)
+}
+
+// StopKeeping makes a cache stop writing some of its former keys, before a cleanup removes them.
+type StopKeeping struct {
+	Mapping   string   `cbor:"1,keyasint"`
+	Templates []string `cbor:"2,keyasint"`
+}
+
+func (StopKeeping) kind() Kind { return kindStopKeeping }
+
+func (c StopKeeping) apply(s *cachesync) Result {
+	m, _ := s.mappings.get(c.Mapping)
+	s.keepOnly(c.Mapping, slices.DeleteFunc(slices.Clone(m.KeptTemplates()), func(kept string) bool { return slices.Contains(c.Templates, kept) }))
+	return Result{}
+}
+
+// keepOnly reduces the former keys that a cache writes.
+func (s *cachesync) keepOnly(mapping string, templates []string) {
+	if m, _ := s.mappings.get(mapping); len(templates) < len(m.KeptTemplates()) {
+		m.Residue, m.Index = m.Residue.WithTemplates(slices.Concat(templates)), s.nextRevision()
+		s.mappings.set(mapping, m)
+	}
 }
 
 // forgetKeys ends the records of keys that are gone or in use again. Their planned cleanups end too, because without its record, a

@@ -103,6 +103,7 @@ const (
 	kindNoteWrites
 	kindHoldRollout
 	kindDropValues
+	kindStopKeeping
 )
 
 type kindInfo struct {
@@ -198,6 +199,7 @@ var kinds = [256]kindInfo{
 	kindResumeReconciliation:     {"ResumeReconciliation", decodeAs[ResumeReconciliation]},
 	kindPutSchedule:              {"PutSchedule", decodeAs[PutSchedule]},
 	kindJoinCauses:               {"JoinCauses", decodeAs[JoinCauses]},
+	kindStopKeeping:              {"StopKeeping", decodeAs[StopKeeping]},
 	kindDropValues:               {"DropValues", decodeAs[DropValues]},
 	kindNoteWrites:               {"NoteWrites", decodeAs[NoteWrites]},
 	kindDeleteSchedule:           {"DeleteSchedule", decodeAs[DeleteSchedule]},

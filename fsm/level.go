@@ -1,5 +1,7 @@
 package fsm
 
+import "slices"
+
 const (
 	// Level rises when a build adds something to the log without changing logVersion: kinds, fields of commands, or fields of rows.
 	// A node stops at what it does not know, so the leader logs an op only when the cluster uses the level of that op, which takes
@@ -53,6 +55,44 @@ func levelIf(isSet bool) int {
 
 func (c PutCache) level() int { return c.Mapping.level() }
 
-func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin) }
+func (c PutCache) reduced() Command {
+	c.Mapping = c.Mapping.withoutNewFields()
+	return c
+}
+
+func (c PutMapping) level() int { return levelIf(c.MinLevel > LevelMin || c.Succession.hasNewFields()) }
+
+func (c PutMapping) reduced() Command { return c.withoutNewFields() }
+
+func (by *Succession) hasNewFields() bool {
+	if by == nil {
+		return false
+	}
+	hasTemplates := by.Residue != nil && len(by.Residue.Templates) > 0
+	return hasTemplates || len(by.Displaces) > 0 || (by.Cleanup != nil && by.Cleanup.IsRecorded)
+}
+
+func (c PutMapping) withoutNewFields() PutMapping {
+	if !c.Succession.hasNewFields() {
+		return c
+	}
+
+	by := *c.Succession
+	by.Residue, by.Displaces = by.Residue.WithTemplates(nil), nil
+	if by.Cleanup != nil { // it then stays planned, because it is refused
+		by.Cleanup = new(*by.Cleanup)
+		by.Cleanup.IsRecorded = false
+	}
+	c.Succession = &by
+	return c
+}
+
+func (c NewCleanup) level() int { return levelIf(c.IsRecorded) }
+
+func (c BeginRemoval) level() int {
+	return levelIf(c.Keys.IsRecorded || slices.ContainsFunc(c.Former, func(former NewCleanup) bool { return former.IsRecorded }))
+}
+
+func (StopKeeping) level() int { return Level }
 
 func (DropValues) level() int { return Level }

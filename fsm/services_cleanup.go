@@ -64,9 +64,12 @@ func literal(pattern string) string {
 }
 
 func validPatterns(patterns []string) bool {
-	return len(patterns) > 0 && len(patterns) <= CleanupPatternsMax && !slices.ContainsFunc(patterns, func(p string) bool {
-		return len(p) > PatternBytesMax || len(literal(p)) < PatternLiteralMin
-	})
+	return patternsFit(patterns) && !slices.ContainsFunc(patterns, func(p string) bool { return len(literal(p)) < PatternLiteralMin })
+}
+
+func patternsFit(patterns []string) bool {
+	isTooLong := func(p string) bool { return len(p) > PatternBytesMax }
+	return len(patterns) > 0 && len(patterns) <= CleanupPatternsMax && !slices.ContainsFunc(patterns, isTooLong)
 }
 
 // overlap reports whether two patterns could match the same key. It may return true for patterns that cannot, but never
@@ -128,19 +131,29 @@ type NewCleanup struct {
 	Mapping  string   `cbor:"7,keyasint,omitempty"` // see Cleanup
 
 	Templates []string `cbor:"8,keyasint,omitempty" json:",omitempty"` // see Cleanup
+
+	// IsRecorded means that the keys are the [FormerKeys] of Mapping, whose values are examined. A pattern may then have any beginning.
+	IsRecorded bool `cbor:"9,keyasint,omitempty" json:",omitempty"`
+}
+
+// AllowingAnyBeginning returns the cleanup of recorded former keys, with the flag if its patterns need it.
+func (c NewCleanup) AllowingAnyBeginning() NewCleanup {
+	c.IsRecorded = slices.ContainsFunc(c.Patterns, func(p string) bool { return len(literal(p)) < PatternLiteralMin })
+	return c
 }
 
 func (NewCleanup) kind() Kind { return kindNewCleanup }
 
 // CheckCleanup returns a refusal if a cleanup is invalid, or would remove the keys of a live service.
 func (s *services) CheckCleanup(c NewCleanup) Result {
-	if c.Target == "" || len(c.Target) > NameBytesMax || len(c.Mapping) > NameBytesMax || !validPatterns(c.Patterns) || c.DelayMs > CleanupDelayMaxMs || len(c.Reason) > ReasonBytesMax {
+	hasValidPatterns := validPatterns(c.Patterns) || (c.IsRecorded && patternsFit(c.Patterns))
+	if c.Target == "" || len(c.Target) > NameBytesMax || len(c.Mapping) > NameBytesMax || !hasValidPatterns || c.DelayMs > CleanupDelayMaxMs || len(c.Reason) > ReasonBytesMax {
 		return refuse(CodeInvalid, "target, patterns, delay or reason out of bounds; a pattern begins with at least 2 literal bytes")
 	}
 	if len(c.Templates) > CleanupPatternsMax || slices.ContainsFunc(c.Templates, func(t string) bool { return len(t) > PKBytesMax }) {
 		return refuse(CodeInvalid, "templates out of bounds")
 	}
-	if users := s.usersOf(c.Target, c.Patterns); len(users) > 0 && !c.DryRun {
+	if users := s.usersOf(c.Target, c.Patterns); len(users) > 0 && !c.DryRun && !c.IsRecorded {
 		r := refuse(CodePatternInUse, "live services use such keys: "+strings.Join(users, ", "))
 		r.Cleanup = &CleanupResult{Services: users}
 		return r

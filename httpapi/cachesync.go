@@ -159,8 +159,10 @@ func listMappings(v view, q *Named, p *page) api.Mappings {
 	v.Mappings(max(p.after, q.Prefix), func(m fsm.Mapping) bool {
 		take, further := p.named(m.Name, q.Prefix)
 		if take {
-			listed := mappingOf(v, m)
-			listed.KeyTypes = mapping.SpecOf(m.Spec).KeyTypes(m.Columns) // people pass a single mapping back as a file, where these do not belong
+			// People pass a single mapping back as a file, where these do not belong.
+			listed, spec := mappingOf(v, m), mapping.SpecOf(m.Spec)
+			listed.KeyTypes = spec.KeyTypes(m.Columns)
+			listed.IgnoredInParents, listed.IgnoredIfNested = spec.IgnoredInParents(m.Columns)
 			out.Mappings = append(out.Mappings, sized(p, listed))
 		}
 		return further

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/health"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
 )
 
@@ -26,7 +27,8 @@ func (s *Server) newCleanup() operation[api.NewCleanup, api.CleanupID] {
 
 // cleanupCommand checks the request for a cleanup, and returns its command.
 func (s *Server) cleanupCommand(ctx context.Context, b api.NewCleanup) (fsm.NewCleanup, error) {
-	if p := s.checkPatterns("body.patterns", b.Patterns); p != nil {
+	isRecorded := s.namesFormerKeys(b)
+	if p := s.checkPatterns("body.patterns", b.Patterns); p != nil && !isRecorded {
 		return fsm.NewCleanup{}, p
 	}
 	if p := checkReason(b.Reason); p != nil {
@@ -43,7 +45,21 @@ func (s *Server) cleanupCommand(ctx context.Context, b api.NewCleanup) (fsm.NewC
 		}
 		command.Templates = b.Templates
 	}
+	if isRecorded {
+		command = command.AllowingAnyBeginning()
+	}
 	return command, nil
+}
+
+// namesFormerKeys reports whether a cleanup is that of some recorded former keys, whose template may begin with a column.
+func (s *Server) namesFormerKeys(b api.NewCleanup) bool {
+	var all []api.FormerKeys
+	if b.Mapping != "" {
+		s.view(func(v view) { all = health.FormerKeys(v.State, b.Mapping) })
+	}
+	return slices.ContainsFunc(all, func(f api.FormerKeys) bool {
+		return f.Target == b.Target && slices.Equal(f.Templates, b.Templates) && slices.Equal(f.Patterns, b.Patterns)
+	})
 }
 
 // checkPatterns refuses patterns without a literal beginning, because a bare * would remove every key in the cache. It

@@ -90,6 +90,8 @@ type Cache struct {
 
 	UncachedRow string `json:"uncached_row,omitempty" doc:"Values that identify a row which cannot be cached, for people. Barriers do not cover such a row. Only for callers who may operate the cache"`
 
+	FormerKeys []FormerKeys `json:"former_keys,omitempty" doc:"Only if one cache is requested: what it has left in Redis"`
+
 	Incident *Incident    `json:"incident,omitempty" doc:"The failure of a server that is behind the reason"`
 	Pause    *OutboxPause `json:"pause,omitempty" doc:"With the reason paused, if the caller may read what was paused"`
 }
@@ -136,7 +138,7 @@ type Caches struct {
 	ReadOnly   bool         `json:"read_only,omitempty" doc:"The caller may operate no source, so it cannot add or change a cache"`
 }
 
-// FormerKeys are keys that a cache has written, and no longer updates. A cleanup with these fields removes them.
+// FormerKeys are keys that a cache has written before it was changed or removed. A cleanup with these fields removes them.
 type FormerKeys struct {
 	Cache     string   `json:"cache" doc:"Name of the cache, which may have been removed"`
 	Target    string   `json:"target"`
@@ -144,6 +146,9 @@ type FormerKeys struct {
 	Patterns  []string `json:"patterns"`
 	Owned     bool     `json:"owned" doc:"No other program had keys of this form"`
 	Note      string   `json:"note" doc:"The same as a sentence, with the command that removes them"`
+
+	Updated bool   `json:"updated,omitempty" doc:"The cache still writes them, until a cleanup begins to remove them"`
+	Cleanup uint64 `json:"cleanup,omitempty" doc:"The id of the cleanup that waits to remove them"`
 }
 
 // WaitCache asks to wait until a cache has all changes that were committed before the request.

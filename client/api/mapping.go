@@ -34,7 +34,7 @@ type MappingSpec struct {
 	RepeatAfterMs *int64   `json:"repeat_after_ms,omitempty" doc:"Unless the mode is write_through: how long a reader may take to store a row after its read or transaction has ended; default: 10,000. With 0, each change is delivered only once"`
 
 	MayBeAbsent   []string `json:"may_be_absent,omitempty" doc:"The templates of which Redis need not have any key for the cache to be in step"`
-	IgnoreChanges []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns invalidates no key"`
+	IgnoreChanges []string `json:"ignore_changes,omitempty" doc:"In mode invalidate: an update of only these columns invalidates no key. A parent's column is written TABLE.COLUMN"`
 	Keep          []string `json:"keep,omitempty" doc:"Keys without a row that are not cached rows, and that no repair deletes. A star stands for any text"`
 	Prefixes      []string `json:"prefixes,omitempty" doc:"In mode invalidate: all keys that begin with one of these texts are removed at each change. A new one must be added by a PUT of the cache"`
 
@@ -120,6 +120,9 @@ type Mapping struct {
 	FormerColumns []string `json:"former_columns,omitempty" doc:"With changed: the columns that the table had while the mapping fitted"`
 
 	KeyTypes map[string]string `json:"key_types,omitempty" doc:"Only in a list: MySQL's type of each column that the keys are made of, which decides how a key spells it"`
+
+	IgnoredInParents []string `json:"ignored_in_parents,omitempty" doc:"Only in a list: the names that a value may give to the columns of parents whose changes invalidate no key"`
+	IgnoredIfNested  []string `json:"ignored_if_nested,omitempty" doc:"Only in a list: further such names, which the cache's own table has too"`
 }
 
 // Mappings is a page of mappings.

@@ -11,13 +11,25 @@ import (
 // ignoredDepthMax ends the search in a value of an application's own codec, which may have a cycle.
 const ignoredDepthMax = 8
 
-// ignoredColumns has the columns under ignore_changes. Their fields are stale by the user's choice, so a check does not compare them.
-type ignoredColumns []string
+// ignoredColumns has the columns whose changes invalidate no key. Their fields are stale by the user's choice, so a check does not
+// compare them.
+type ignoredColumns struct {
+	names  []string
+	nested []string // of parents, while the cached table has such a column too; they count in the outermost fields
+}
+
+// within returns the columns that are ignored inside a field.
+func (columns ignoredColumns) within() ignoredColumns {
+	if len(columns.nested) == 0 {
+		return columns
+	}
+	return ignoredColumns{names: slices.Concat(columns.names, columns.nested)}
+}
 
 // ignoredColumns asks the cluster for the ignored columns of the caches that invalidate the typed cache.
 func (t *Typed[K, V]) ignoredColumns(ctx context.Context) (columns ignoredColumns) {
 	if t.cache.app == nil {
-		return nil
+		return columns
 	}
 	ctx, cancel := context.WithTimeout(ctx, askAgainAfter)
 	defer cancel()
@@ -25,7 +37,8 @@ func (t *Typed[K, V]) ignoredColumns(ctx context.Context) (columns ignoredColumn
 	caches, _ := listDeclarations(ctx, t.cache.app.Client()) // after an error, every field counts
 	for _, d := range caches {
 		if t.isOwn(d) || slices.ContainsFunc(t.o.dependsOn, d.names) {
-			columns = append(columns, d.IgnoreChanges...)
+			columns.names = slices.Concat(columns.names, d.IgnoreChanges, d.ofParents.names)
+			columns.nested = append(columns.nested, d.ofParents.nested...)
 		}
 	}
 	return columns
@@ -34,7 +47,7 @@ func (t *Typed[K, V]) ignoredColumns(ctx context.Context) (columns ignoredColumn
 // has reports whether a name such as ReadCount stands for one of the columns, such as read_count.
 func (columns ignoredColumns) has(name string) bool {
 	name = strings.ReplaceAll(name, "_", "")
-	return slices.ContainsFunc(columns, func(column string) bool { return strings.EqualFold(strings.ReplaceAll(column, "_", ""), name) })
+	return slices.ContainsFunc(columns.names, func(column string) bool { return strings.EqualFold(strings.ReplaceAll(column, "_", ""), name) })
 }
 
 // columnInTag matches a column in the tags of a field, as in gorm:"column:read_count" or db:"read_count". Other words in the tags of
@@ -65,8 +78,10 @@ func (columns ignoredColumns) clear(v reflect.Value, depth int) {
 		for i := range v.NumField() {
 			if field := v.Type().Field(i); v.Field(i).CanSet() && columns.hasField(field) {
 				v.Field(i).SetZero()
-			} else if field.IsExported() || field.Anonymous {
+			} else if field.Anonymous {
 				columns.clear(v.Field(i), depth+1)
+			} else if field.IsExported() {
+				columns.within().clear(v.Field(i), depth+1)
 			}
 		}
 	case reflect.Map:
@@ -87,7 +102,7 @@ func (columns ignoredColumns) clearMap(v reflect.Value, depth int) {
 		element := reflect.New(v.Type().Elem()).Elem()
 		if isIgnored := key.Kind() == reflect.String && columns.has(key.String()); !isIgnored {
 			element.Set(v.MapIndex(key))
-			columns.clear(element, depth+1)
+			columns.within().clear(element, depth+1)
 		}
 		v.SetMapIndex(key, element)
 	}

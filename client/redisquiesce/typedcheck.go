@@ -87,7 +87,7 @@ func (t *Typed[K, V]) difference(stored, fresh []byte, ignored ignoredColumns) s
 		return whole
 	}
 
-	if len(ignored) > 0 {
+	if len(ignored.names)+len(ignored.nested) > 0 {
 		ignored.clear(reflect.ValueOf(&old), 0)
 		ignored.clear(reflect.ValueOf(&now), 0)
 	}

@@ -36,6 +36,7 @@ type declaration struct {
 	name      string
 	templates []string
 	keyTypes  map[string]string
+	ofParents ignoredColumns
 }
 
 // names reports whether the cache has the keys of a template, whatever it calls their columns.
@@ -251,7 +252,7 @@ func listDeclarations(ctx context.Context, cluster *client.Client) (all []declar
 			return nil, err
 		}
 		for _, m := range page.Mappings {
-			d := declaration{name: m.Name, keyTypes: m.KeyTypes}
+			d := declaration{name: m.Name, keyTypes: m.KeyTypes, ofParents: ignoredColumns{m.IgnoredInParents, m.IgnoredIfNested}}
 			_ = json.Unmarshal(m.Spec, &d.MappingSpec) // the fields that could be read are enough
 			d.templates = membersOf(append(d.Keys, d.Key))
 			all = append(all, d)

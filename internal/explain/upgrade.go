@@ -7,7 +7,10 @@ import (
 // AwaitingUpgrade returns what is different while an upgrade is not finished. Add a sentence here when something in the background
 // begins to depend on a new command or field.
 func AwaitingUpgrade() []string {
-	return []string{"Backups still have the values of rows that earlier versions have stored with the differences of reconciliations."}
+	return []string{
+		"Backups still have the values of rows that earlier versions have stored with the differences of reconciliations.",
+		"If a cache gets another key, its former keys grow stale at once.",
+	}
 }
 
 // Upgrade returns a cause if an upgrade is not finished.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"sync"
 )
 
@@ -22,6 +23,7 @@ type compiled struct {
 	spec, columns []byte
 	mapping       *Mapping
 	clearing      *Mapping // with the residue of its revision; nil until that is asked for
+	residue       Residue  // of clearing
 }
 
 // Compile returns the mapping for a specification and columns from the state, both in JSON. An error means that this
@@ -62,11 +64,20 @@ func (c *Cache) CompileWith(name string, revision uint64, spec, columns []byte, 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	have := c.compiled[name]
-	if have.mapping != m { // it was replaced meanwhile
-		return m.withResidue(residue), nil
+	if have.mapping == m && have.clearing != nil && reflect.DeepEqual(have.residue, *residue) {
+		return have.clearing, nil
 	}
-	if have.clearing == nil {
-		have.clearing = m.withResidue(residue)
+
+	// A former key must never stop its cache, so it is left out if it no longer fits.
+	keeping := m
+	if len(residue.Templates) > 0 {
+		if both, err := WithFormerKeys(SpecOf(spec), revision, decodeColumns(columns), residue.Templates); err == nil {
+			keeping = both
+		}
+	}
+
+	have.clearing, have.residue = keeping.withResidue(residue), *residue
+	if have.mapping == m { // otherwise it was replaced meanwhile
 		c.compiled[name] = have
 	}
 	return have.clearing, nil

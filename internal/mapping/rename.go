@@ -31,6 +31,7 @@ func (s Spec) Renamed(table, from, to string) Spec {
 	if table == s.Table {
 		s.IgnoreChanges = s.ignoredAfterRename(from, to)
 	}
+	s.IgnoreChanges = s.ignoredAfterRename(table+"."+from, table+"."+to)
 	return s.visitColumns(table, func(name string) string { return choose(name == from, to, name) })
 }
 

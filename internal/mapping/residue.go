@@ -11,6 +11,8 @@ type Residue struct {
 	OtherExpiry bool     // the keys have gained or lost their expiry
 
 	Reformatted []FormerType // of the fields whose columns have got another type, or have left
+
+	Templates []string // of former keys that are still written
 }
 
 // FormerType is a type that the column of a field has had.
@@ -137,4 +139,16 @@ func (m *Mapping) Covers(other *Mapping) bool {
 	}
 	losesUpperCase := m.spec.Fold == FoldLower && other.spec.Fold != FoldLower
 	return !losesUpperCase
+}
+
+// WithFormerKeys compiles a mapping that also has some former templates as second keys.
+func WithFormerKeys(spec Spec, revision uint64, columns []Column, templates []string) (*Mapping, error) {
+	all := slices.Clone(spec.Templates())
+	for _, template := range templates {
+		if !slices.Contains(all, template) {
+			all = append(all, template)
+		}
+	}
+	spec.SetTemplates(all)
+	return Compile(spec, revision, columns)
 }

@@ -36,7 +36,7 @@ func (w *wiring) openReaders() error {
 	captures, err := capture.New(capture.Default(), capture.Parts{Log: w.journal, Sources: binlogs, Tables: w.tableChecks.Look,
 		NoteRename: w.tableChecks.NoteRename, Logger: w.logger,
 		Deliver: w.delivery.DeliverNow, DeliverImages: w.delivery.DeliverImages, Remove: w.delivery.RemoveNow, NoteUnkeyed: w.unkeyed.Note,
-		ReadsRows: readsRows, Shards: w.servers.shards, Progress: w.progress, Incidents: w.incidents})
+		Work: &w.parentWork, ReadsRows: readsRows, Shards: w.servers.shards, Progress: w.progress, Incidents: w.incidents})
 	if err != nil {
 		return errors.Join(err, closeBinlogs(binlogs))
 	}

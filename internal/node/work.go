@@ -70,8 +70,9 @@ type wiring struct {
 	compiled *mapping.Cache
 	progress chan struct{} // delivery and the readers wake the barriers through it
 
-	incidents *incident.Board         // the tasks note the failures of servers on it, and health reports them
-	unkeyed   *observe.UnkeyedChanges // likewise for the changed rows that cannot have a key
+	incidents  *incident.Board         // the tasks note the failures of servers on it, and health reports them
+	unkeyed    *observe.UnkeyedChanges // likewise for the changed rows that cannot have a key
+	parentWork observe.ParentWork      // likewise for what the changes of parents cost
 
 	claims       *claim.Keeper
 	queryCaches  *querycache.Task
@@ -282,6 +283,7 @@ func (w *wiring) openHealth() {
 		Relays:     w.readers,
 		FenceFault: w.readers.relays.FenceFault,
 		Unkeyed:    w.unkeyed,
+		ParentWork: &w.parentWork,
 		Progress:   w.progress,
 
 		Deliveries: w.delivery,

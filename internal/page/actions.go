@@ -23,8 +23,9 @@ type action struct {
 // form has the values of an action: on is its subject.
 type form struct {
 	on, reason string
-	number     uint64 // the token of a grant, the ticket of a wait, or the index of a question
+	number     uint64 // the token of a grant, the ticket of a wait, the index of a question, or the id of a cleanup
 	pk         []string
+	cleanup    api.NewCleanup // that waits, as a request that runs it now
 }
 
 var actions = map[string]action{
@@ -77,6 +78,13 @@ var actions = map[string]action{
 		func(f form) (string, string, any) {
 			return http.MethodPost, "/v1/outbox/resume", api.OutboxScope{Mapping: f.on}
 		}},
+	"keep-former-keys": {"Cancel the cleanup", "", false, "The cleanup is cancelled, and the former keys stay.", "cache",
+		func(f form) (string, string, any) {
+			return http.MethodPost, fmt.Sprintf("/v1/cleanups/%d/cancel", f.number), data{}
+		}},
+	removeFormerKeys: {"Remove them now", "These former keys of %s are deleted from Redis. An application that still reads them goes to MySQL instead.",
+		false, "The cleanup of the former keys has started.", "cache",
+		func(f form) (string, string, any) { return http.MethodPost, "/v1/cleanups", f.cleanup }},
 
 	"pause-reconciliation":  {"Pause", "", false, "The reconciliation is paused.", "reconciliation", wish("reconciliations", "pause")},
 	"resume-reconciliation": {"Resume", "", false, "The reconciliation is no longer paused.", "reconciliation", wish("reconciliations", "resume")},
@@ -181,6 +189,10 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
+	cluster := &reader{ctx: r.Context(), call: call}
+	if name == removeFormerKeys {
+		f.cleanup, err = hastened(cluster, f)
+	}
 	method, path, body := a.request(f)
 	creates := createdBy[name]
 	var created struct{ ID uint64 }
@@ -188,7 +200,6 @@ func (p *Page) act(w http.ResponseWriter, r *http.Request) {
 	if creates != "" {
 		answer = &created
 	}
-	cluster := &reader{ctx: r.Context(), call: call}
 	if name == deleteOrphans || name == deleteKnownOrphans {
 		err = checkSameQuestion(cluster, name, f)
 	}

@@ -34,6 +34,9 @@ func cache(r *reader) data {
 	out["File"] = fileOf(r, name)
 	out["Table"] = tableName(spec)
 	out["IsRemoving"] = status != nil && status.Reason == api.CacheRemoving
+	if status != nil {
+		out["FormerKeys"] = status.FormerKeys
+	}
 	out["Migrated"] = status != nil && status.Reason == api.CacheTableChanged && spec.Mode != "invalidate"
 	if history := ask[api.CacheHistory](r, cachePath(name)+"/history", nil); history != nil {
 		out["Charts"] = chartsOf(*history)

@@ -33,7 +33,24 @@ func removalPlan(r *reader) data {
 	if status == nil {
 		return nil
 	}
-	return data{"Spec": spec, "Table": tableName(spec), "File": fileOf(r, name), "HasTriggers": status.Way == api.WayTrigger, "OwnsKeys": ownsKeys(spec)}
+	return data{"Spec": spec, "Table": tableName(spec), "File": fileOf(r, name), "HasTriggers": status.Way == api.WayTrigger, "OwnsKeys": ownsKeys(spec),
+		"FormerKeys": status.FormerKeys}
+}
+
+const removeFormerKeys = "remove-former-keys"
+
+// hastened returns a cleanup that removes at once the former keys for which the cleanup of a form waits.
+func hastened(r *reader, f form) (api.NewCleanup, error) {
+	var cache api.Cache
+	if err := r.send(http.MethodGet, cachePath(f.on), nil, &cache); err != nil {
+		return api.NewCleanup{}, err
+	}
+	for _, former := range cache.FormerKeys {
+		if former.Cleanup == f.number && f.number != 0 {
+			return removal.FormerKeys{FormerKeys: former}.Cleanup(), nil
+		}
+	}
+	return api.NewCleanup{}, &api.Problem{Status: http.StatusConflict, Title: "That cleanup no longer waits. Look at the cache again."}
 }
 
 func ownsKeys(spec *api.MappingSpec) bool { return spec.OwnsPrefix && spec.Mode == "write_through" }

@@ -222,6 +222,9 @@ func (c *cleanup) attempt(ctx context.Context) error {
 	if !c.task.HasReadClaims(c.at.Target) {
 		return fmt.Errorf("%w: %w", errTarget, errClaimsUnread)
 	}
+	if err := c.stopKeeping(ctx); err != nil {
+		return err
+	}
 	c.enter(sweep.Identity())
 	for {
 		// Logged before each batch, so that nothing more is removed if this node was deposed or an instance was

@@ -26,27 +26,60 @@ func formerKeysOf(s *fsm.State, c fsm.Cleanup) []fsm.FormerKeys {
 // emptied returns the records of former keys of which none is left at the end of the cleanup.
 func (c *cleanup) emptied() (ids []string) {
 	for _, f := range c.former {
-		if !c.at.DryRun && f.Token < c.at.ID && slices.Equal(mapping.SpecOf(f.Spec).KeyPatterns(), c.at.Patterns) {
+		if !c.at.DryRun && c.mayRemove(f) && f.Token < c.at.ID && slices.Equal(mapping.SpecOf(f.Spec).KeyPatterns(), c.at.Patterns) {
 			ids = append(ids, f.ID())
 		}
 	}
 	return ids
 }
 
+// mayRemove reports whether the cleanup has a person's word, or can tell the values of some former keys from those of other programs.
+func (c *cleanup) mayRemove(f fsm.FormerKeys) bool {
+	return f.Cleanup != c.at.ID || mapping.SpecOf(f.Spec).RecognizesOwnValues()
+}
+
+// stopKeeping makes the cache stop writing the keys that the cleanup is about to remove.
+func (c *cleanup) stopKeeping(ctx context.Context) error {
+	var m fsm.Mapping
+	c.task.Log.View(func(s *fsm.State) { m, _ = s.Mapping(c.at.Mapping) })
+	isKept := func(template string) bool { return slices.Contains(m.KeptTemplates(), template) }
+	if c.at.DryRun || !slices.ContainsFunc(c.at.Templates, isKept) {
+		return nil
+	}
+	_, err := c.task.propose(ctx, fsm.StopKeeping{Mapping: m.Name, Templates: c.at.Templates})
+	return err
+}
+
 // formerlyWritten returns the keys that still have a value of Quiesce's. Another program may have taken over the others.
 func (c *cleanup) formerlyWritten(ctx context.Context, sweep Sweep, keys []string) (written []string, err error) {
+	var present fsm.Mapping
+	c.task.Log.View(func(s *fsm.State) { present, _ = s.Mapping(c.at.Mapping) })
+
 	for _, f := range c.former {
 		rule, err := c.compiled.CompileWith(f.ID(), 0, f.Spec, f.Columns, (*mapping.Residue)(f.Residue))
 		if err != nil {
 			return nil, errNoMapping
 		}
-		c.noteFields(rule, f.Tracked)
-
-		own, err := ownValues(ctx, sweep, rule, keys)
-		if err != nil {
-			return nil, err
+		if !c.mayRemove(f) {
+			continue
 		}
-		written = append(written, own...)
+
+		// The cache may have gone on writing these keys, in the format of its present values.
+		rules := []*mapping.Mapping{rule}
+		kept, err := c.compiled.CompileWith(f.ID()+" kept", present.Revision, present.Spec, present.Columns,
+			(*mapping.Residue)(present.Residue.WithTemplates(c.at.Templates)))
+		if err == nil && present.Target == f.Target && kept.Spec().RecognizesOwnValues() && kept.Covers(rule) {
+			rules = append(rules, kept)
+		}
+
+		for _, rule := range rules {
+			c.noteFields(rule, f.Tracked)
+			own, err := ownValues(ctx, sweep, rule, keys)
+			if err != nil {
+				return nil, err
+			}
+			written = append(written, own...)
+		}
 	}
 
 	slices.Sort(written)

@@ -51,6 +51,7 @@ type family struct {
 // also returns the other parents.
 func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, later []binlog.Key) {
 	rows, parents := splitParents(keys)
+	s.countOwnRows(rows)
 	if len(parents) == 0 {
 		return rows, nil
 	}
@@ -76,10 +77,25 @@ func (s *session) lookUpChildren(ctx context.Context, keys []binlog.Key) (rows, 
 			later = append(later, f.keys...)
 		default:
 			capacity -= len(children.Keys)
+			s.task.Work.NoteRows(f.mapping, s.rules[f.mapping].Revision(), f.of.Spec().Table, len(children.Keys))
 			rows = append(rows, children.Keys...)
 		}
 	}
 	return rows, later
+}
+
+// countOwnRows counts the changed rows of the mappings that have parents.
+func (s *session) countOwnRows(rows []binlog.Key) {
+	for len(rows) > 0 {
+		name, run := rows[0].Mapping, 1
+		for run < len(rows) && rows[run].Mapping == name {
+			run++
+		}
+		if rule := s.rules[name]; rule != nil && len(rule.Parents()) > 0 {
+			s.task.Work.NoteRows(name, rule.Revision(), "", run)
+		}
+		rows = rows[run:]
+	}
 }
 
 // lacksRoomFor leaves the rest of a bulk change in the binary log until the state can hold some further parents. It returns true if the
@@ -119,15 +135,21 @@ func (s *session) familiesOf(parents []binlog.Key) (families []*family) {
 	open := map[*mapping.List]*family{}
 	for _, key := range parents {
 		rule := s.rules[key.Mapping]
-		if seen[key] || rule == nil {
+		if rule == nil {
 			continue
 		}
-		seen[key] = true
-
 		of, values := rule.ParentOf(key.Key)
 		if of == nil {
 			continue
 		}
+
+		if key.Changed != "" {
+			s.task.Work.NoteUpdate(key.Mapping, rule.Revision(), of.Spec().Table, key.Changed)
+		}
+		if key.Changed = ""; seen[key] {
+			continue
+		}
+		seen[key] = true
 
 		if open[of] == nil || len(open[of].keys) == parentsPerLookup {
 			open[of] = &family{mapping: key.Mapping, of: of}
@@ -256,6 +278,9 @@ func (f *fanOutWorker) advance(ctx context.Context, due []fsm.FanOut) error {
 			return err
 		}
 
+		if of, _ := f.rule.ParentOf(due[0].Parent); of != nil {
+			f.task.Work.NoteRows(f.name, f.rule.Revision(), of.Spec().Table, len(rows))
+		}
 		c.Pages = append(c.Pages, pages...)
 		c.Events = append(c.Events, rows...)
 		due = due[len(pages):]

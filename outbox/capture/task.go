@@ -12,6 +12,7 @@ import (
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/backend/binlog"
 	"github.com/quiescehq/quiesce/internal/backend/incident"
+	"github.com/quiescehq/quiesce/internal/cache/observe"
 	"github.com/quiescehq/quiesce/internal/cache/shard"
 	"github.com/quiescehq/quiesce/internal/cluster/leader"
 	"github.com/quiescehq/quiesce/internal/mapping"
@@ -58,6 +59,8 @@ type Parts struct {
 	Remove func(ctx context.Context, rows []fsm.RowRef) (rest []fsm.RowRef)
 	// NoteUnkeyed is told of a changed row that cannot have a key.
 	NoteUnkeyed func(name string, row mapping.UnkeyedRow)
+	// Work is told why the rows of caches with parents are delivered.
+	Work *observe.ParentWork
 	// ReadsRows has the sources whose rows are always read, and never taken from the log.
 	ReadsRows map[string]bool
 	// Shards lists the tables of sharded mappings, and is told where rows have changed.

@@ -115,6 +115,35 @@ func TestParents_InAFileOutlastMigrationsAndTruncation(t *testing.T) {
 	s.holds("pages", "0", "EXISTS", "page:1")
 }
 
+func TestParents_ACounterIsNamedAndCanBeIgnored(t *testing.T) {
+	tier.Full(t)
+	s := blogScene(t)
+	s.digits()
+	s.exec("INSERT INTO @ (id, author_id) SELECT 10 + a.n + 100 * b.n, 1 FROM @_d a, @_d b WHERE b.n < 50")
+	s.redis.Do("SET", "page:2", pickled)
+	s.quiesce("cache adopt @ --key 'page:{id}' --parent users:author_id", 0)
+	for range 3 {
+		s.exec("UPDATE users SET last_login = last_login + 1 WHERE id = 1")
+		s.passBarrier()
+	}
+	s.awaitText("the busy parent", s.printing("why cache/@"), "changes of users.last_login", "ignore_changes")
+
+	s.quiesce("cache add @ --ignore-changes users.last_logni", 64, `table "users" has no column "last_logni"`)
+	s.quiesce("cache add @ --ignore-changes users.id", 64, "always count")
+	s.quiesce("cache add @ --ignore-changes users.last_login", 0)
+	s.quiesce("export >caches.yaml && quiesce diff -f caches.yaml", 0)
+	s.passBarrier()
+	s.redis.Do("SET", "page:1", pickled)
+	s.exec("UPDATE users SET last_login = last_login + 1 WHERE id = 1")
+	s.holds("@", "1", "EXISTS", "page:1")
+	if why := s.try("why cache/@").Output; strings.Contains(why, "most of its work") {
+		t.Errorf("the note has stayed:\n%s", why)
+	}
+
+	s.exec("UPDATE users SET last_login = last_login + 1, name = 'Grace' WHERE id = 1")
+	s.holds("@", "0", "EXISTS", "page:1")
+}
+
 // passBarrier returns as soon as a barrier for all caches has passed.
 func (s *scene) passBarrier() {
 	s.t.Helper()

@@ -3,6 +3,7 @@ package operating
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -32,9 +33,32 @@ func TestRemoval_PageRemovesFormerKeysToo(t *testing.T) {
 	if w.Value("carts:1") == "" {
 		t.Fatal("the cache has left no former key")
 	}
+	v.Sees(v.Open("remove?name=carts", ""), 200, "That includes its former keys", "carts:{id}")
 	v.Sees(v.Open("remove", "name=carts&keys=on"), 200, "The cache carts was removed.")
 	if left := w.Value("carts:1") + w.Value("basket:1"); left != "" {
 		t.Errorf("Redis still has %s", left)
+	}
+}
+
+func TestFormerKeys_PageCancelsAndHastensTheirCleanup(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	w, v := startRemovalWorld(t)
+	rekey := func(cache string) (id string) {
+		w.Run("cache add " + cache + " --yes --key new-" + cache + ":{id}")
+		v.Sees(v.Open("cache?name="+cache, ""), 200, "Cancel the cleanup", "Remove them now")
+		return regexp.MustCompile(`cleanup (\d+) removes`).FindStringSubmatch(w.Run("cache status " + cache))[1]
+	}
+
+	id := rekey("carts")
+	v.Sees(v.Open("do", "do=keep-former-keys&on=carts&number="+id), 200, "the former keys stay")
+	awaitOutput(w, "quiesce cleanup show "+id, "cancelled")
+	v.Sees(v.Open("do", "do=remove-former-keys&on=carts&number="+id), 409, "no longer waits")
+
+	v.Sees(v.Open("do", "do=remove-former-keys&on=orders&number="+rekey("orders")), 200, "has started")
+	harness.Until(t, "the former keys to go", func() bool { return w.Value("orders:1") == "" })
+	if w.Value("carts:1") == "" || w.Value("new-orders:1") == "" {
+		t.Error("a key is gone that should stay")
 	}
 }
 

@@ -2,13 +2,13 @@ package ordinary
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quiescehq/quiesce/cluster_test/kit/harness"
 	"github.com/quiescehq/quiesce/cluster_test/kit/long"
-	"github.com/quiescehq/quiesce/cluster_test/kit/pool"
 	"github.com/quiescehq/quiesce/cluster_test/kit/services"
 	"github.com/quiescehq/quiesce/cluster_test/kit/tier"
 	"github.com/quiescehq/quiesce/internal/backend/rediscache"
@@ -25,7 +25,9 @@ type costs struct {
 	SingleRepairSeconds float64 `json:"seconds_for_one_repair,omitzero"`
 	ApplyPasses         float64 `json:"passes_for_8_new_caches,omitzero"`
 	AdoptPasses         float64 `json:"passes_for_8_adopted_caches,omitzero"`
-	CascadeRatio        float64 `json:"cpu_of_100000_cascaded_rows_against_10000,omitzero"`
+	CascadeRatio        float64 `json:"barrier_after_a_cascade_against_a_delete,omitzero"`
+	ParentCommands      int     `json:"commands_for_six_posts,omitzero"`
+	AdvisedCommands     int     `json:"commands_for_six_posts_after_the_advice,omitzero"`
 }
 
 func TestLong_CostsOfScansAndCascades(t *testing.T) {
@@ -33,6 +35,7 @@ func TestLong_CostsOfScansAndCascades(t *testing.T) {
 	long.Case(t, "cost: new caches", measureApply)
 	long.Case(t, "cost: repairs", measureRepairs)
 	long.Case(t, "cost: cascades", measureCascades)
+	long.Case(t, "cost: a parent's counter", measureParentCounter)
 }
 
 // storeOtherKeys gives Redis many keys of other programs.
@@ -123,29 +126,30 @@ func measureRepairs(t *testing.T) {
 	}
 }
 
+// measureCascades compares the time until the barrier after a cascade with that after a plain DELETE of as many rows.
 func measureCascades(t *testing.T) {
-	const small, large = 10_000, 100_000
+	const deleted, staying = 240_000, 120_000
 	w := newWorld(t, size{nodes: 1, withoutSpotChecks: true})
 	w.createTable("authors", 3, "")
-	w.createTable("books", small+large+1, "")
-	w.exec("UPDATE books SET stock = IF(id <= %d, 1, IF(id <= %d, 2, 3))", small, small+large)
+	w.createTable("books", 2*deleted+staying, "")
+	w.exec("UPDATE books SET stock = IF(id <= %d, 1, IF(id <= %d, 2, 3))", deleted, 2*deleted)
 	w.exec("ALTER TABLE books ADD FOREIGN KEY (stock) REFERENCES authors (id) ON DELETE CASCADE")
 	w.declare("books: {key: 'books:{id}', columns: [id, n]}")
-	w.awaitCurrent("books")
+	w.awaitAll([]string{"books"})
 
-	cpuOf := func(author int) time.Duration {
+	timeAfter := func(statement string) time.Duration {
 		time.Sleep(3 * time.Second) // for a snapshot, and for the end of earlier work
-		before := pool.CPUTime(w.cluster.Leader().PID())
-		w.exec("DELETE FROM authors WHERE id = %d", author)
+		w.exec("%s", statement)
+		committed := time.Now()
 		w.awaitAll([]string{"books"})
-		return pool.CPUTime(w.cluster.Leader().PID()) - before
+		return time.Since(committed)
 	}
-	ofSmall, ofLarge := cpuOf(1), cpuOf(2)
-	t.Logf("the node has used %s for the small cascade, and %s for the large one", ofSmall, ofLarge)
-	total.CascadeRatio = ofLarge.Seconds() / ofSmall.Seconds()
+	ofCascade, ofDelete := timeAfter("DELETE FROM authors WHERE id = 1"), timeAfter("DELETE FROM books WHERE stock = 2")
+	t.Logf("the barrier was true %s after the cascade, and %s after the DELETE", ofCascade, ofDelete)
+	total.CascadeRatio = ofCascade.Seconds() / ofDelete.Seconds()
 
-	if left := w.redis.Keys("books:*"); len(left) != 1 {
-		t.Errorf("%d keys are left, want 1", len(left))
+	if left := w.redis.Keys("books:*"); len(left) != staying {
+		t.Errorf("%d keys are left, want %d", len(left), staying)
 	}
 }
 
@@ -170,4 +174,36 @@ func TestLockedTable_HoldsUpNoScanOfAnotherCache(t *testing.T) {
 		services.Exec(t, session, "LOCK TABLES items WRITE")
 	})
 	w.awaitGone("user:ANN")
+}
+
+// measureParentCounter counts Redis' commands for six posts, each of which raises the counter of a tag with many threads.
+func measureParentCounter(t *testing.T) {
+	const threads, posts = 20_000, 6
+	w := newWorld(t, size{nodes: 1, withoutSpotChecks: true})
+	w.createTable("tags", 1, "")
+	w.createTable("threads", threads, "")
+	w.exec("UPDATE threads SET stock = 1")
+	w.exec("ALTER TABLE threads ADD FOREIGN KEY (stock) REFERENCES tags (id)")
+
+	commands := func() int {
+		n, err := strconv.Atoi(w.redis.Info("stats", "total_commands_processed"))
+		w.must(err)
+		return n
+	}
+	commandsWith := func(settings string) int {
+		w.declare("threads: {adopt: ['thread:{id}'], parents: [tags]" + settings + "}")
+		w.awaitAll([]string{"threads"})
+		before := commands()
+		for post := range posts {
+			w.exec("UPDATE threads SET n = n + 1 WHERE id = %d", post+1)
+			w.exec("UPDATE tags SET n = n + 1")
+			w.awaitAll([]string{"threads"})
+		}
+		return commands() - before
+	}
+	total.ParentCommands = commandsWith("")
+	if why := w.cluster.Shell().Run(t, "quiesce why cache/threads").Output; !strings.Contains(why, "changes of tags.n") {
+		t.Fatalf("why does not name the counter:\n%s", why)
+	}
+	total.AdvisedCommands = commandsWith(", ignore_changes: [tags.n]")
 }

@@ -314,6 +314,38 @@ func TestTyped_CheckLeavesOutIgnoredColumns(t *testing.T) {
 	readUntil("the uncovered change to be found", func() bool { return strings.Contains(b.log.String(), "field=Author.Name") })
 }
 
+func TestTyped_CheckLeavesOutTheUncountedColumnsOfAParent(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	for _, flags := range []string{"--ignore-changes authors.password,authors.updated_at", "--columns authors.name"} {
+		w := newWorld(t)
+		nodes := w.startNodes(1)
+		b := w.blog(nodes.Config())
+		nodes.Shell().Must(t, "quiesce cache adopt articles --key 'article:{slug}' --parent authors "+flags)
+		articles := b.articles("article:{slug}", 1)
+		var read article
+		readUntil := func(what string, isReached func() bool) {
+			harness.Until(t, what, func() bool {
+				var err error
+				read, err = articles.Get(t.Context(), "lamp")
+				must(t, err)
+				return isReached()
+			})
+		}
+		readUntil("a hit", func() bool { return b.cache.Stats().Hits > 0 })
+
+		b.exec("UPDATE authors SET password = 'other', updated_at = '2030-01-01'")
+		checks := b.metric("cache_checks")
+		readUntil("a check after the change", func() bool { return b.metric("cache_checks") >= checks+2 })
+		if n := b.metric("cache_differences"); n != 0 || read.Author.Password != "secret" {
+			t.Fatalf("%s: %d differences and the password %q, want none and the cached one:\n%s", flags, n, read.Author.Password, b.log)
+		}
+
+		b.exec("UPDATE authors SET name = 'Grace'")
+		readUntil("the new name", func() bool { return read.Author.Name == "Grace" })
+	}
+}
+
 func (b *blog) barrier() {
 	b.Helper()
 	harness.Eventually(b, patient, "a barrier", func() error { return b.app.Barrier(b.Context()) })

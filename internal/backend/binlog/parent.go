@@ -31,11 +31,12 @@ func (p *plan) addParentsOf(ctx context.Context, name string, rule *mapping.Mapp
 			m.uses = slices.Concat(m.uses, counted)
 		}
 
-		if !m.usesAll() {
-			unused := slices.DeleteFunc(slices.Clone(counted), func(column string) bool { return slices.Contains(m.uses, column) })
-			m.ignores = t.ignorable(unused)
-			counted = slices.DeleteFunc(counted, func(column string) bool { return slices.Contains(m.ignores, column) })
+		unused := slices.Clone(counted)
+		if m.usesAll() {
+			unused = rule.Spec().IgnoredOf(l.Spec().Table)
 		}
+		m.ignores = t.ignorable(slices.DeleteFunc(unused, func(column string) bool { return slices.Contains(m.uses, strings.ToLower(column)) }))
+		counted = slices.DeleteFunc(counted, func(column string) bool { return slices.Contains(m.ignores, column) })
 
 		t.mappings = append(t.mappings, m)
 		if err := p.addParents(ctx, name, t, t.foreignKeys(), cascade{deletes: true, columns: counted}); err != nil {
@@ -82,6 +83,26 @@ func (c *changes) addParent(m followed, cells []mapping.Cell) {
 	case key != "":
 		c.keys = append(c.keys, Key{Mapping: m.name, Key: key})
 	}
+}
+
+// changedColumns returns the columns that an UPDATE has changed and that a mapping does not ignore, in their order and joined by commas.
+func (l *layout) changedColumns(k *keyReader) string {
+	if k.names == nil {
+		k.names = make([]string, len(l.after))
+		for name := range l.table.columns {
+			if c, found := l.column(name); found {
+				k.names[c.index] = c.Name
+			}
+		}
+	}
+
+	var changed []string
+	for i, name := range k.names {
+		if name != "" && l.changed(i) && !slices.Contains(k.ignored, i) {
+			changed = append(changed, name)
+		}
+	}
+	return strings.Join(changed, ",")
 }
 
 // Children is the result of a lookup.

@@ -49,9 +49,10 @@ type keyReader struct {
 	printers []printer
 	charsets []string // of the printed texts; "" for UTF-8
 	cells    []mapping.Cell
-	unfit    string // why the rows name no keys
-	outdated bool   // a key column has another type than the mapping knows
-	ignored  []int  // the places of the columns whose changes do not count
+	unfit    string   // why the rows name no keys
+	outdated bool     // a key column has another type than the mapping knows
+	ignored  []int    // the places of the columns whose changes do not count
+	names    []string // of the columns by their places: see layout.changedColumns
 
 	images *imageReader // nil if the rows have to be read
 }
@@ -249,7 +250,11 @@ func (s *Stream) decodeRows(ctx context.Context, l *layout, kind replication.Eve
 				s.readKey(ctx, k, l.before, l.before, false)
 				s.readKey(ctx, k, l.after, l.before, true)
 			case update:
+				found := len(s.found.keys)
 				s.readKey(ctx, k, l.after, l.before, true)
+				if k.parent != nil && len(s.found.keys) > found {
+					s.found.keys[found].Changed = l.changedColumns(k)
+				}
 			default:
 				s.readKey(ctx, k, l.before, l.before, !deleted)
 			}

@@ -22,6 +22,7 @@ const keptRowsMax = 1_000_000
 type Key struct {
 	Mapping, Key string
 	Shard        string // the id of the shard in which it has changed, if its delivery would have to search for that
+	Changed      string // of an updated parent: the columns that have changed, joined by commas
 
 	// Image is the row as a transaction has committed it, or nil if it has to be read. If a batch names a row several times, only
 	// the last of these keys counts.

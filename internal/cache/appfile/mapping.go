@@ -22,9 +22,13 @@ type shownMapping struct {
 	Index         string   `json:"index"`
 	Changed       string   `json:"changed"`
 	File          string   `json:"file"`
+	Excluded      []string `json:"excluded"`
 	FormerColumns []string `json:"former_columns"`
 
-	KeyTypes map[string]string `json:"key_types"` // an entry of mapping ls has them
+	// An entry of mapping ls has these.
+	KeyTypes         map[string]string `json:"key_types"`
+	IgnoredInParents []string          `json:"ignored_in_parents"`
+	IgnoredIfNested  []string          `json:"ignored_if_nested"`
 }
 
 // DecodeSpec reads a specification, alone or as a part of the output of mapping show.

@@ -33,7 +33,7 @@ func (m Mappings) predecessorsOf(name string, planned *mapping.Mapping) (all []p
 			all = append(all, predecessor{rule, id})
 		}
 	}
-	consider("", fsm.FormerKeys{Target: present.Target, Spec: present.Spec, Columns: present.Columns, Residue: present.Residue})
+	consider("", fsm.FormerKeys{Target: present.Target, Spec: present.Spec, Columns: present.Columns, Residue: present.Residue.WithTemplates(nil)})
 	for _, f := range former {
 		consider(f.ID(), f)
 	}
@@ -53,6 +53,7 @@ func (m Mappings) succession(name string, planned *mapping.Mapping, columns []by
 	}
 
 	var residue mapping.Residue
+	var written []string // the patterns of the predecessors
 	for _, p := range m.predecessorsOf(name, planned) {
 		switch covered := planned.Covers(p.Mapping); {
 		case covered && p.id == "":
@@ -61,7 +62,8 @@ func (m Mappings) succession(name string, planned *mapping.Mapping, columns []by
 			next.Takes = append(next.Takes, p.id)
 		}
 		next.Orphans = next.Orphans || p.id != "" || !sameRows(p.Spec(), planned.Spec())
-		next.Shared = next.Shared || !p.Spec().OwnsPrefix || !slices.Equal(p.Spec().KeyPatterns(), planned.Spec().KeyPatterns())
+		next.Shared = next.Shared || !p.Spec().OwnsPrefix
+		written = append(written, p.Spec().KeyPatterns()...)
 		residue.Types = append(residue.Types, p.Types()...)
 		residue.Fields = append(residue.Fields, p.Fields()...)
 
@@ -74,12 +76,36 @@ func (m Mappings) succession(name string, planned *mapping.Mapping, columns []by
 		}
 	}
 
+	next.Shared = next.Shared || (written != nil && len(without(slices.Clone(planned.Spec().KeyPatterns()), written)) > 0)
+	next.Displaces = m.keepersOf(name, planned)
+
 	residue.Fields = without(residue.Fields, planned.Fields())
 	residue.Types = without(residue.Types, planned.Types())
 	if stored := fsm.Residue(residue); planned.NeedsRow() && !stored.IsZero() {
 		next.Residue = &stored
 	}
 	return &next
+}
+
+// keepersOf returns the other caches that still write former keys which a planned mapping may have.
+func (m Mappings) keepersOf(name string, planned *mapping.Mapping) (names []string) {
+	var keepers []fsm.Mapping
+	m.log.View(func(s *fsm.State) {
+		s.Mappings("", func(other fsm.Mapping) bool {
+			if other.Name != name && other.Target == planned.Spec().Target && len(other.KeptTemplates()) > 0 {
+				keepers = append(keepers, other)
+			}
+			return true
+		})
+	})
+
+	for _, other := range keepers {
+		rule, err := new(mapping.Cache).CompileWith("", 0, other.Spec, other.Columns, (*mapping.Residue)(other.Residue))
+		if err == nil && rule.Meets(planned) {
+			names = append(names, other.Name)
+		}
+	}
+	return names
 }
 
 // without returns each of some names once, unless it is among the others.

@@ -154,6 +154,9 @@ func (f *Facts) notes() (notes []string) {
 		notes = append(notes, note)
 	}
 
+	if note := f.busyParentNote(); note != "" {
+		notes = append(notes, note)
+	}
 	if f.TemplateNote != "" {
 		notes = append(notes, f.TemplateNote)
 	}
@@ -192,4 +195,22 @@ func (f *Facts) waitedForHorizon() (waited time.Duration) {
 
 func (f *Facts) horizonHeldBy() string {
 	return cmp.Or(f.Horizon.HeldBy, "the first look at the transactions of source "+f.Mapping.Source)
+}
+
+// busyParentNote names the columns of a parent whose changes cause most of the cache's work, or returns "".
+func (f *Facts) busyParentNote() string {
+	var names []string
+	for _, column := range f.busyParent.Columns {
+		names = append(names, f.busyParent.Table+"."+column)
+	}
+	if len(names) == 0 {
+		return ""
+	}
+
+	advice := "take that out of the parent's columns"
+	hasColumns := func(p mapping.Parent) bool { return p.Table == f.busyParent.Table && len(p.Columns) > 0 }
+	if !slices.ContainsFunc(f.Spec.Parents, hasColumns) {
+		advice = "list that under ignore_changes"
+	}
+	return "most of its work comes from changes of " + strings.Join(names, " and ") + ", which reach all children; unless the values need it, " + advice
 }

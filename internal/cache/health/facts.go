@@ -44,11 +44,12 @@ type Facts struct {
 	OutboxIncident                 *api.Incident // nil while the outbox tables work, or if the cache does not use them
 
 	// From this package.
-	shards   shardFacts
-	unkeyed  mapping.UnkeyedRow
-	progress progress
-	starts   starts
-	policy   Policy
+	shards     shardFacts
+	unkeyed    mapping.UnkeyedRow
+	busyParent observe.BusyParent
+	progress   progress
+	starts     starts
+	policy     Policy
 }
 
 // progress is how far the changes of a cache have come.

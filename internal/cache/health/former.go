@@ -18,7 +18,7 @@ const pendingExaminedMax = 1_000
 // residueIsGone reports whether all rows were repaired, and those repairs delivered. Other programs may then use the former fields.
 func (f *Facts) residueIsGone() bool {
 	m := f.Mapping
-	if m.Residue == nil || m.Compared == nil || !m.Compared.Repaired || m.Changed != "" {
+	if !m.HasResidueInValues() || m.Compared == nil || !m.Compared.Repaired || m.Changed != "" {
 		return false
 	}
 	return f.Unfinished.ID == 0 && f.hasDeliveredRepairs()
@@ -47,17 +47,30 @@ func FormerKeys(s *fsm.State, cache string) (all []api.FormerKeys) {
 		}
 
 		spec := mapping.SpecOf(f.Spec)
-		all = append(all, api.FormerKeys{Cache: f.Mapping, Target: f.Target, Templates: spec.Templates(), Patterns: spec.KeyPatterns(),
-			Owned: spec.OwnsPrefix, Note: formerKeysNote(s, f, spec)})
+		m, _ := s.Mapping(f.Mapping)
+		keys := api.FormerKeys{Cache: f.Mapping, Target: f.Target, Templates: spec.Templates(), Patterns: spec.KeyPatterns(), Owned: spec.OwnsPrefix}
+		keys.Updated = slices.ContainsFunc(keys.Templates, func(template string) bool { return slices.Contains(m.KeptTemplates(), template) })
+		if planned, _ := s.Cleanup(f.Cleanup); planned.State == fsm.CleanupWaiting {
+			keys.Cleanup = planned.ID
+		}
+		keys.Note = formerKeysNote(s, f, spec, keys.Updated)
+		all = append(all, keys)
 	}
 	return all
 }
 
-func formerKeysNote(s *fsm.State, f fsm.FormerKeys, spec mapping.Spec) string {
+func formerKeysNote(s *fsm.State, f fsm.FormerKeys, spec mapping.Spec, isUpdated bool) string {
 	fact := "its former keys " + strings.Join(spec.Templates(), ", ") + " are no longer updated"
+	if isUpdated {
+		fact = "its former keys " + strings.Join(spec.Templates(), ", ") + " are still updated"
+	}
 	remove := text.Command(explain.CleanupCommand(f.Mapping, spec) + " --yes")
 
 	switch planned, _ := s.Cleanup(f.Cleanup); {
+	case !spec.RecognizesOwnValues() && isUpdated && planned.State == fsm.CleanupWaiting:
+		return fmt.Sprintf("%s, until an hour after the change; `quiesce cleanup cancel %d` goes on updating them, and %s removes them", fact, planned.ID, remove)
+	case !spec.RecognizesOwnValues():
+		return fact + "; if no other program has such keys, " + remove + " removes them"
 	case planned.State == fsm.CleanupRunning:
 		return fmt.Sprintf("%s, and cleanup %d is removing them", fact, planned.ID)
 	case planned.State == fsm.CleanupWaiting:

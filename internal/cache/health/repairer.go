@@ -199,7 +199,7 @@ func candidates(s *fsm.State) (names []string, freeSlots int) {
 
 	s.Mappings("", func(m fsm.Mapping) bool {
 		hasOrphans := doubt.HasOrphansLeft(m) || (m.Compared != nil && m.Compared.OrphansLeft > 0)
-		if doubt.LacksKeys(m) || m.Residue != nil || hasOrphans || hasWrongTypeLetters(s, m.Name) {
+		if doubt.LacksKeys(m) || m.HasResidueInValues() || hasOrphans || hasWrongTypeLetters(s, m.Name) {
 			names = append(names, m.Name)
 		}
 		return true

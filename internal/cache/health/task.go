@@ -56,6 +56,8 @@ type Parts struct {
 	}
 	// Unkeyed is filled by the readers of changes.
 	Unkeyed *observe.UnkeyedChanges
+	// ParentWork is filled by the readers of the binary logs.
+	ParentWork *observe.ParentWork
 	// Offers receives what the watermarks may say.
 	Offers watermark.Offers
 	// Progress receives when a source has been read further, or a delivery has ended.
@@ -162,6 +164,7 @@ func (t *Task) advanceAll(v view) {
 			delete(t.caches, name)
 			t.shards.Delete(name)
 			t.Unkeyed.Forget(name)
+			t.ParentWork.Forget(name)
 		}
 	}
 
@@ -227,6 +230,9 @@ func (t *Task) observe(f *Facts) {
 	m := f.Mapping
 	t.observeBasics(f)
 	t.observeUnkeyed(f)
+	if len(f.Spec.Parents) > 0 {
+		f.busyParent = t.ParentWork.Busy(m.Name, m.Revision)
+	}
 	f.Follows = t.Tables.Follows(m)
 
 	for _, source := range m.AllSources() {

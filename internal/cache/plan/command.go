@@ -2,6 +2,7 @@ package plan
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/quiescehq/quiesce/client/api"
@@ -64,6 +65,11 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 	spec := mapping.SpecOf(checked.Spec)
 	if next := checked.Succession; next != nil && next.Leaves {
 		next.Cleanup = p.plannedCleanup(plan.Name, mapping.SpecOf(p.stored(plan.Name).Spec), spec)
+	}
+	if next := checked.Succession; next != nil {
+		var columns []mapping.Column
+		_ = json.Unmarshal(checked.Columns, &columns) // the check has encoded them
+		next.Residue = next.Residue.WithTemplates(p.keptTemplates(p.stored(plan.Name), spec, columns))
 	}
 	p.Log.View(func(s *fsm.State) {
 		c.Schedule = schedule(s, plan, spec.OwnsPrefix)

@@ -206,8 +206,8 @@ func TestFormerKeys_GoByThemselvesOnlyIfTheCacheOwnsThem(t *testing.T) {
 	for _, c := range []struct {
 		first, want string
 	}{
-		{"add", "a cleanup removes them in an hour"},
-		{"add --key member:{email}", "a cleanup removes them in an hour"},
+		{"add", "A cleanup removes them in an hour"},
+		{"add --key member:{email}", "A cleanup removes them in an hour"},
 		{"add --owns_prefix false", "stay in cache"},
 		{"add --mode invalidate --owns_prefix true", "removes them with --yes"},
 	} {

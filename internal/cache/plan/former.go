@@ -24,6 +24,9 @@ func (p *Planner) plannedCleanup(name string, old, now mapping.Spec) *fsm.NewCle
 
 	cleanup := &fsm.NewCleanup{Target: old.Target, Patterns: old.KeyPatterns(), Mapping: name, Templates: old.Templates(),
 		DelayMs: uint64(formerKeysStayFor.Milliseconds()), Reason: "former keys of " + name, WallMs: uint64(time.Now().UnixMilli())}
+	if p.Log.Level() >= fsm.Level {
+		*cleanup = cleanup.AllowingAnyBeginning()
+	}
 	p.Log.View(func(s *fsm.State) {
 		if s.CheckCleanup(*cleanup).Refused() {
 			cleanup = nil
@@ -32,15 +35,56 @@ func (p *Planner) plannedCleanup(name string, old, now mapping.Spec) *fsm.NewCle
 	return cleanup
 }
 
-// noteFormerKeys says what becomes of the keys that a changed cache no longer updates.
-func (d *checking) noteFormerKeys() {
-	if d.leavesKeys() && d.plannedCleanup(d.name, *d.old, d.spec) != nil {
-		d.note("changes", "the former keys are no longer updated, and a cleanup removes them in an hour; %s removes them sooner. "+
-			"To keep them, cancel that cleanup with the command that %s prints; a change back cancels it too",
-			text.Command(explain.CleanupCommand(d.name, *d.old)+" --yes"), text.Command("quiesce cache status "+text.Shell(d.name)))
-	} else if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
-		d.note("changes", "%s", former)
+// keptTemplates returns the former keys that a changed cache goes on writing until their cleanup, so that the former release reads nothing
+// stale during a deploy or after its rollback. That is possible for keys that name the same rows by columns of the new keys, and that
+// keep their Redis type.
+func (p *Planner) keptTemplates(record fsm.Mapping, now mapping.Spec, columns []mapping.Column) []string {
+	old := mapping.SpecOf(record.Spec)
+	hasSameRows := old.TableName() == now.TableName() && slices.Equal(old.AllSources(), now.AllSources()) && slices.Equal(old.PrimaryKey, now.PrimaryKey)
+	hasSameValues := now.Mode == mapping.WriteThrough && old.Target == now.Target && old.Encoding.Type() == now.Encoding.Type()
+	if !hasSameRows || !hasSameValues || p.Log.Level() < fsm.Level {
+		return nil
 	}
+
+	kept := except(record.KeptTemplates(), now.Templates())
+	if dropped := except(old.Templates(), now.Templates()); len(dropped) > 0 && p.plannedCleanup(record.Name, old, now) != nil {
+		kept = appendNew(kept, dropped)
+	}
+	if len(kept) == 0 {
+		return nil
+	}
+
+	former, unusable := new(mapping.Cache).Compile(record.Name, record.Revision, record.Spec, record.Columns)
+	both, err := mapping.WithFormerKeys(now, 0, columns, kept)
+	if unusable != nil || err != nil || !both.Covers(former) {
+		return nil
+	}
+	return kept
+}
+
+// noteFormerKeys says what becomes of the keys that a changed cache no longer has.
+func (d *checking) noteFormerKeys() {
+	if !d.leavesKeys() || d.plannedCleanup(d.name, *d.old, d.spec) == nil {
+		if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
+			d.note("changes", "%s", former)
+		}
+		return
+	}
+
+	remove := text.Command(explain.CleanupCommand(d.name, *d.old) + " --yes")
+	fate := "A cleanup removes them in an hour; " + remove + " does so sooner. To keep them, cancel that cleanup with the command that " +
+		text.Command("quiesce cache status "+text.Shell(d.name)) + " prints; a change back cancels it too"
+	if !d.old.RecognizesOwnValues() {
+		fate = "No cleanup removes them unasked, because their values do not show who has written them; " + remove + " removes them"
+	}
+
+	if len(d.keptTemplates(d.record, d.spec, d.presentColumns(d.spec))) > 0 {
+		d.note("changes", "the former keys are updated for another hour, so that their readers can move. %s", fate)
+		return
+	}
+	d.note("warning", "the former keys cannot be updated beside the new ones, so their readers get stale values at once; "+
+		"to avoid that, list both templates under keys until those readers have moved")
+	d.note("changes", "the former keys are no longer updated. %s", fate)
 }
 
 // leavesKeys reports whether the present cache has keys that the planned one cannot have. Their pattern may be the same, as for order:{name}

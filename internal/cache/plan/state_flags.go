@@ -176,7 +176,7 @@ func (d *stating) present() (mapping.Spec, error) {
 		if embedded, column, found := strings.Cut(from, "."); found && slices.Contains(spec.Tables(), embedded) {
 			table, from = embedded, column
 		}
-		used := append(spec.UsedColumns(table), spec.IgnoreChanges...)
+		used := slices.Concat(spec.UsedColumns(table), spec.IgnoreChanges, spec.IgnoredOf(table))
 		isUsed := slices.Contains(used, from) || slices.Contains(used, to)
 		if to == "" || !isUsed {
 			return spec, invalid("--renamed %s: write OLD=NEW, where OLD is a column that the cache uses", given)
