@@ -88,6 +88,8 @@ type dbOp struct {
 	count *atomic.Int64 // nil inside a transaction, which is counted instead
 	over  atomic.Bool
 	trace *statement.Trace // of a cache's loader, or nil
+
+	endWrite func() // see gate.noteWrite
 }
 
 // begin admits an operation, which then holds the turn. count is for work outside a transaction.
@@ -126,6 +128,9 @@ func (o *dbOp) finish() {
 	}
 	if o.ctx.Err() == nil {
 		o.trace.AddConnections(-1)
+	}
+	if o.endWrite != nil {
+		o.endWrite()
 	}
 	o.stop()
 	o.end()
@@ -173,7 +178,7 @@ func (o *dbOp) announceStatement(query string) {
 	if v == nil && o.conn.tx != nil {
 		v = o.conn.tx.visit
 	}
-	o.conn.watch.gate.noteWrite(v)
+	o.endWrite = o.conn.watch.gate.noteWrite(v)
 }
 
 // noteWrite makes the operation's request pass another barrier, unless a later commit does that.

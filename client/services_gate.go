@@ -38,6 +38,7 @@ type gate struct {
 	// hasAnonymousWrite means that some handler has written without its request's context. The end of a request clears it, so it always
 	// concerns one that is still running.
 	hasAnonymousWrite atomic.Bool
+	anonymousWrites   atomic.Int64 // that are running
 
 	turns     turns
 	drains    atomic.Uint64 // number of drains that have begun

@@ -64,24 +64,35 @@ func (d *drain) leaveUnwanted() (left int, err error) {
 
 // mayWrite reports whether one of the running requests was admitted as a write, or has written through a pool of the instance.
 func (g *gate) mayWrite(running []*visit) bool {
-	return g.hasAnonymousWrite.Load() || slices.ContainsFunc(running, func(v *visit) bool { return v.writes || v.hasWritten.Load() })
+	return g.hasAnonymousWrite.Load() || g.anonymousWrites.Load() > 0 || slices.ContainsFunc(running, func(v *visit) bool { return v.writes || v.hasWritten.Load() })
 }
 
 // noteWrite records that a request writes, whatever its method. v is nil for a statement without a request's context, which is usual in a
-// handler that goes on after its caller has gone. During a drain, the stack then tells it from background work.
-func (g *gate) noteWrite(v *visit) {
+// handler that goes on after its caller has gone. The stack then tells it from background work, but not which request it belongs to. So it
+// counts only if it overlaps with a drain. If there is an end, it must be called after the statement.
+func (g *gate) noteWrite(v *visit) (end func()) {
 	if v != nil {
 		v.hasWritten.Store(true)
-	} else if !g.isOpen() && isInHandler() {
-		g.hasAnonymousWrite.Store(true)
+		return nil
+	}
+	if !isInHandler() {
+		return nil
+	}
+
+	g.anonymousWrites.Add(1)
+	return func() {
+		if !g.isOpen() {
+			g.hasAnonymousWrite.Store(true)
+		}
+		g.anonymousWrites.Add(-1)
 	}
 }
 
 // isInHandler reports whether net/http has called the present goroutine's code for a request.
 func isInHandler() bool {
 	const depthMax = 512
-	callers := make([]uintptr, depthMax)
-	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers)])
+	var callers [depthMax]uintptr
+	frames := runtime.CallersFrames(slices.Clone(callers[:runtime.Callers(0, callers[:])]))
 	for {
 		frame, hasMore := frames.Next()
 		if frame.Function == "net/http.serverHandler.ServeHTTP" {

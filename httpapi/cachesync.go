@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
 	"github.com/quiescehq/quiesce/internal/cluster/access"
 	"github.com/quiescehq/quiesce/internal/explain"
 	"github.com/quiescehq/quiesce/internal/mapping"
+	"github.com/quiescehq/quiesce/internal/util/text"
 )
 
 // putMapping passes the specification on unchanged: Mappings checks it.
@@ -63,8 +65,12 @@ func (s *Server) spareOthersKeys(ctx context.Context, name string, raw []byte) e
 	if found.Setup == nil {
 		return nil
 	}
+	if found.Setup.Unexamined && spec.Mode != mapping.Invalidate {
+		return problem(api.CodeTargetUnreachable, "another program may use these keys, which cannot be checked now: "+strings.Join(found.Setup.Obstacles, "; "))
+	}
 	if why := explain.KeysInUse(spec, found.Setup.Existing); why != "" {
-		return problem(api.CodeCacheRefused, why+". Choose another key, or if nothing else needs those keys, run quiesce cache add --overwrite once")
+		return problem(api.CodeCacheRefused, why+". Choose another key, or if nothing else needs those keys, save the mapping in a file, and run "+
+			text.Command("quiesce cache add "+name+" -f FILE --overwrite")+" once")
 	}
 	return nil
 }

@@ -30,6 +30,7 @@ const (
 	ClassSourceDenied     = "source_denied"
 	ClassSourceUnexpected = "source_unexpected"
 	ClassTableChanged     = "table_changed"
+	ClassSharedHash       = "shared_hash"
 
 	ClassWrongType    = "wrong_type"
 	ClassUnrenderable = "unrenderable"
@@ -65,7 +66,7 @@ var (
 	faultTooLate      = fault{blame: blameRow, class: ClassTooLate, detail: "the row could not be read and written within the target's deadline"}
 	faultForeignGuard = fault{blame: blameNobody, class: ClassFenced,
 		detail: "the key's guard may be that of another cluster, so the key is written when the guard has expired"}
-	faultShared = fault{blame: blameNobody, class: ClassTableChanged,
+	faultShared = fault{blame: blameNobody, class: ClassSharedHash,
 		detail: "the hash has fields of another program, so it stays until the table matches the cache again"}
 	faultFenced = fault{blame: blameNobody, class: ClassFenced, detail: "the key was invalidated again and again while the row was read"}
 )

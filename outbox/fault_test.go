@@ -647,7 +647,7 @@ func TestTableChanged_KeepsTheFieldsOfOtherProgramsInAHash(t *testing.T) {
 			harness.Until(t, "the first event is postponed or settled, and the second is settled", func() bool {
 				first, isPending := w.log.event(row(1))
 				_, isSecondPending := w.log.event(row(2))
-				return (!isPending || first.Failure == outbox.ClassTableChanged) && !isSecondPending
+				return (!isPending || first.Failure == outbox.ClassSharedHash) && !isSecondPending
 			})
 			if w.exists(t, w.key(2)) {
 				t.Error("a hash that has only the cache's own fields is still served")

@@ -88,7 +88,7 @@ func (p *planner) visit(s *fsm.State, m fsm.Mapping) bool {
 		}
 		return true
 	}
-	if events := p.collect(s, m.Name, rows*p.run.free); len(events) > 0 {
+	if events := p.collect(s, m, rows*p.run.free); len(events) > 0 {
 		p.found = append(p.found, candidate{lane: l, rows: rows, events: events, ordering: p.run.orderingOf(s, l)})
 	}
 	return true
@@ -96,10 +96,11 @@ func (p *planner) visit(s *fsm.State, m fsm.Mapping) bool {
 
 // collect returns due events that are not in a batch. The first event that is not due yet determines when to check
 // again.
-func (p *planner) collect(s *fsm.State, mapping string, limit int) []fsm.Event {
+func (p *planner) collect(s *fsm.State, m fsm.Mapping, limit int) []fsm.Event {
 	var events []fsm.Event
-	s.DueEventsBut(mapping, p.run.ledger.claimed, func(e fsm.Event) bool {
-		if e.NextAt > p.now {
+	s.DueEventsBut(m.Name, p.run.ledger.claimed, func(e fsm.Event) bool {
+		hasWaitedForTable := e.Failure == ClassSharedHash && m.Changed == ""
+		if e.NextAt > p.now && !hasWaitedForTable {
 			p.sooner(time.Duration(e.NextAt-p.now) * time.Millisecond)
 			return false
 		}

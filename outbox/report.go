@@ -11,8 +11,11 @@ import (
 	"github.com/quiescehq/quiesce/internal/cache/observe"
 )
 
-// shardRetryMax is half of the longest pause between two attempts with a row whose shard cannot be read, or whose hash is shared.
+// shardRetryMax is half of the longest pause between two attempts with a row whose shard cannot be read.
 const shardRetryMax = 10 * time.Second
+
+// sharedHashRetry is long, because each attempt is logged, and a waiting cache may have many such rows. They are due as soon as its wait ends.
+const sharedHashRetry = 20 * time.Minute
 
 // report has the results of a batch. The deciding goroutine passes it to the delivering one and gets it back.
 type report struct {
@@ -205,7 +208,9 @@ func (r *report) failure(it *item, delayMs uint64) fsm.Failure {
 // backoff, a long outage would be followed by another long wait.
 func (r *run) delayMs(it *item) uint64 {
 	switch {
-	case it.fault.ofShard, it.fault == &faultShared: // no breaker limits its attempts, so they become rarer the longer it has waited
+	case it.fault == &faultShared:
+		return uint64(sharedHashRetry.Milliseconds()) + r.task.jitter.upTo(sharedHashRetry)
+	case it.fault.ofShard: // no breaker limits its attempts, so they become rarer the longer it has waited
 		waited := time.Duration(r.log.Now()-it.event.EnqueuedAt) * time.Millisecond
 		delay := min(max(waited/8, r.cfg.BreakerOpen/2), shardRetryMax)
 		return uint64(delay.Milliseconds()) + r.task.jitter.upTo(delay)

@@ -166,6 +166,7 @@ type MappingSetup struct {
 	NoOutboxTable bool `json:"no_outbox_table,omitempty" doc:"It has that account, but no outbox table that the account may read"`
 
 	Existing   *ExistingKeys `json:"existing,omitempty" doc:"Absent if Redis seems to have no such key, or the present mapping has written them"`
+	Unexamined bool          `json:"unexamined,omitempty" doc:"The keys that Redis has could not be examined, for one of the obstacles"`
 	ScanDenied bool          `json:"scan_denied,omitempty" doc:"The account may not use SCAN, so only the keys of the table's first rows were examined"`
 
 	PrefixUnused bool   `json:"prefix_unused,omitempty" doc:"A scan of all keys has found none of the mapping's form, except those of present mappings"`

@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -28,28 +29,78 @@ func (s Spec) hasFieldPerColumn() bool {
 	return s.Mode != Invalidate && (s.Encoding == JSON || s.Encoding == Hash)
 }
 
-// Gained returns the uncached columns that the tables have got between two descriptions, or that are known to have come earlier. Like
-// the exclusions, those of an embedded table or a parent are written TABLE.COLUMN, and are followed only beside an exclusion.
+// Guard is what the cluster remembers of the uncached columns of a cache. Those of an embedded table or a parent are written TABLE.COLUMN.
+type Guard struct {
+	Excluded []string
+	Absent   []string // the excluded columns that their table does not have under any name
+
+	// Known has the columns that hold no excluded data. If one of the cache's own table is not new, but was left out of the list of
+	// columns, its name follows a dot.
+	Known []string
+}
+
+// Knows reports whether an uncached column is known to hold no excluded data.
+func (g Guard) Knows(name string) bool { return g.entryOf(name) != "" }
+
+func (g Guard) entryOf(name string) string {
+	if at := slices.IndexFunc(g.Known, func(entry string) bool { return entry == name || entry == "."+name }); at >= 0 {
+		return g.Known[at]
+	}
+	return ""
+}
+
+// KnownAfterChange returns [Guard].Known for a new revision, of which now has the exclusions and the gained columns.
+//
+// A column that it leaves out holds no excluded data if the former revision has cached it, or if it stands beside all excluded columns of
+// its table, which the user has only just named. But if a new exclusion names a column that is gone, any other may be that one.
+func (s Spec) KnownAfterChange(former Spec, was, now Guard, stored []byte) []string {
+	known := slices.Clone(now.Known)
+	for _, t := range s.layouts(now, stored, stored) {
+		isOfTable := func(name string) bool { return s.tableOfColumn(name) == t.table }
+		isLost := func(name string) bool {
+			return isOfTable(name) && placeOf(t.now, Column{Name: strings.TrimPrefix(name, t.prefix)}) < 0
+		}
+		if slices.ContainsFunc(now.Excluded, func(name string) bool { return isLost(name) && !slices.Contains(was.Excluded, name) }) {
+			known = slices.DeleteFunc(known, isOfTable)
+		}
+
+		before := layout{cached: former.cachedByTable()[t.table]}
+		areJustNamed := !slices.ContainsFunc(was.Excluded, isOfTable) && !slices.ContainsFunc(now.Excluded, isLost)
+		mayBeRenamedTable := len(was.Excluded) > 0 && len(before.cached) == 0
+		for _, c := range t.guarded {
+			if (before.isCached(c) || (areJustNamed && !mayBeRenamedTable)) && !slices.Contains(now.Excluded, t.prefix+c.Name) {
+				known = append(known, t.table+"."+c.Name)
+			}
+		}
+	}
+	return known
+}
+
+// Gained returns the uncached columns that the tables have got between two descriptions, or that are known to have come earlier, as
+// entries of [Guard].Known. Those of an embedded table or a parent are followed only beside an exclusion.
 //
 // A description shows no renames, so only the layout tells a new column from an excluded one under another name. A table with an
 // exclusion therefore gains columns only while all of its guarded columns keep their names and places. Otherwise it loses even the
 // known ones, because the data may have moved to one of their names.
-func (s Spec) Gained(known, excluded []string, storedBefore, storedNow []byte) (names []string) {
+func (s Spec) Gained(g Guard, storedBefore, storedNow []byte) (names []string) {
 	if !s.hasFieldPerColumn() {
 		return nil
 	}
 
-	for _, t := range s.layouts(known, excluded, storedBefore, storedNow) {
+	for _, t := range s.layouts(g, storedBefore, storedNow) {
 		// The records of earlier releases lack the uncached columns of an embedded table, so all of these would seem new.
-		isUnrecorded := t.prefix != "" && !slices.ContainsFunc(t.guarded, func(c Column) bool { return s.role(c) == roleNone && c.KeyPart == 0 })
+		isUnrecorded := t.prefix != "" && slices.ContainsFunc(g.Excluded, func(name string) bool {
+			column, isOfTable := strings.CutPrefix(name, t.prefix)
+			return isOfTable && placeOf(t.before, Column{Name: column}) < 0 && !slices.Contains(g.Absent, name)
+		}) && !slices.ContainsFunc(t.guarded, func(c Column) bool { return s.role(c) == roleNone && c.KeyPart == 0 })
 		isDisturbed := slices.ContainsFunc(t.guarded, func(c Column) bool { return !t.keepsInPlace(c) })
 		if isDisturbed || isUnrecorded {
 			continue
 		}
 
 		for _, c := range t.now {
-			if name := t.prefix + c.Name; !t.isCached(c) && (placeOf(t.before, c) < 0 || slices.Contains(known, name)) {
-				names = append(names, name)
+			if name := t.prefix + c.Name; !t.isCached(c) && (placeOf(t.before, c) < 0 || g.Knows(name)) {
+				names = append(names, cmp.Or(g.entryOf(name), name))
 			}
 		}
 	}
@@ -58,6 +109,7 @@ func (s Spec) Gained(known, excluded []string, storedBefore, storedNow []byte) (
 
 // layout has the columns of one table of the values in two descriptions.
 type layout struct {
+	table       string // see [Column].Table
 	prefix      string // of its columns among the exclusions
 	cached      []ColumnSpec
 	before, now []Column
@@ -65,13 +117,13 @@ type layout struct {
 }
 
 // layouts returns that of the mapping's own table, and those of the other tables that have an exclusion.
-func (s Spec) layouts(known, excluded []string, storedBefore, storedNow []byte) (all []layout) {
+func (s Spec) layouts(g Guard, storedBefore, storedNow []byte) (all []layout) {
 	before, now := decodeColumns(storedBefore), decodeColumns(storedNow)
 	for table, cached := range s.cachedByTable() {
-		t := layout{prefix: choose(table == "", "", table+"."), cached: cached, before: columnsOf(before, table), now: columnsOf(now, table)}
-		hasExclusion := slices.ContainsFunc(excluded, func(name string) bool { return s.tableOfColumn(name) == table })
+		t := layout{table: table, prefix: choose(table == "", "", table+"."), cached: cached, before: columnsOf(before, table), now: columnsOf(now, table)}
+		hasExclusion := slices.ContainsFunc(g.Excluded, func(name string) bool { return s.tableOfColumn(name) == table })
 		for _, c := range t.before {
-			isKnown := slices.Contains(known, t.prefix+c.Name) && !slices.Contains(excluded, t.prefix+c.Name)
+			isKnown := g.Knows(t.prefix+c.Name) && !slices.Contains(g.Excluded, t.prefix+c.Name)
 			if hasExclusion && !t.isCached(c) && !isKnown {
 				t.guarded = append(t.guarded, c)
 			}
@@ -110,15 +162,20 @@ func (t layout) isCached(c Column) bool {
 
 func (t layout) isShared(c Column) bool { return placeOf(t.before, c) >= 0 && placeOf(t.now, c) >= 0 }
 
-// keepsInPlace reports whether a column has the same position among those that both descriptions have, and no new neighbour, which
-// could be the column itself under a new name. Columns may be appended to the last one.
-func (t layout) keepsInPlace(c Column) bool {
+// keepsPosition reports whether a column has the same position among those that both descriptions have.
+func (t layout) keepsPosition(c Column) bool {
 	place := func(columns []Column) int {
 		return placeOf(slices.DeleteFunc(slices.Clone(columns), func(other Column) bool { return !t.isShared(other) }), c)
 	}
+	return t.isShared(c) && place(t.before) == place(t.now)
+}
+
+// keepsInPlace reports whether a column keeps its position and has no new neighbour, which could be the column itself under a new name.
+// Columns may be appended to the last one.
+func (t layout) keepsInPlace(c Column) bool {
 	isNew := func(at int) bool { return at >= 0 && at < len(t.now) && !t.isShared(t.now[at]) }
 	at, wasLast := placeOf(t.now, c), placeOf(t.before, c) == len(t.before)-1
-	return t.isShared(c) && place(t.before) == place(t.now) && !isNew(at-1) && (wasLast || !isNew(at+1))
+	return t.keepsPosition(c) && !isNew(at-1) && (wasLast || !isNew(at+1))
 }
 
 // placeOf returns the position of the column with the same name, or -1.

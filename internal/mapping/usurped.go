@@ -11,25 +11,40 @@ import (
 // until a person has declared the cache again.
 
 // Rename is a column's change of name in one statement.
-type Rename struct{ From, To string }
+type Rename struct {
+	Table    string // see [Column].Table
+	From, To string
+}
 
 // Usurped returns a cached column that is marked, or that has got the place or the type of a guarded column which has left its place.
 // It returns "" if there is none. The parameters are those of [Spec.Gained].
 //
 // If the two columns were neighbours of one type, the layout is that after a plain DROP. Only [Spec.UsurpedBy] notices that.
-func (s Spec) Usurped(known, excluded []string, storedBefore, storedNow []byte) string {
-	if s.Mode == Invalidate || len(excluded) == 0 {
+func (s Spec) Usurped(g Guard, storedBefore, storedNow []byte) string {
+	if s.Mode == Invalidate {
 		return ""
 	}
+	if marked := s.MarkedAsUsurped(storedBefore); marked != "" {
+		return marked
+	}
 
-	for _, t := range s.layouts(known, excluded, storedBefore, storedNow) {
-		left := slices.DeleteFunc(slices.Clone(t.guarded), t.keepsInPlace)
+	for _, t := range s.layouts(g, storedBefore, storedNow) {
+		left := slices.DeleteFunc(slices.Clone(t.guarded), t.keepsPosition)
 		for _, c := range t.before {
-			isReplacedBy := func(guarded Column) bool { return t.isShared(c) && t.replaces(guarded, c) }
-			if t.isCached(c) && (c.Added || slices.ContainsFunc(left, isReplacedBy)) {
+			isReplacedBy := func(guarded Column) bool { return t.replaces(guarded, c) }
+			if t.isCached(c) && t.isShared(c) && slices.ContainsFunc(left, isReplacedBy) {
 				return t.prefix + c.Name
 			}
 		}
+	}
+	return ""
+}
+
+// MarkedAsUsurped returns the column of a record that has the mark, or "".
+func (s Spec) MarkedAsUsurped(stored []byte) string {
+	columns := decodeColumns(stored)
+	if at := slices.IndexFunc(columns, func(c Column) bool { return c.Added }); at >= 0 && s.Mode != Invalidate {
+		return columns[at].fullName()
 	}
 	return ""
 }
@@ -55,23 +70,24 @@ func (t layout) replaces(guarded, cached Column) bool {
 	return slices.Equal(order(replaced), order(t.now)) && (hasMoved || hasTakenType)
 }
 
-// UsurpedBy returns the cached column whose name a rename gives to an excluded column, or "".
-func (s Spec) UsurpedBy(excluded []string, r Rename) string {
+// UsurpedBy judges a rename of a guarded column. It returns the new name as the exclusions would have it, and whether it is that of a cached
+// column. The name is "" for a rename of any other column.
+func (s Spec) UsurpedBy(g Guard, stored []byte, r Rename) (name string, isCached bool) {
 	if s.Mode == Invalidate {
-		return ""
+		return "", false
 	}
 
-	cached := s.cachedByTable()
-	for _, name := range excluded {
-		table := s.tableOfColumn(name)
-		prefix := choose(table == "", "", table+".")
-		for _, c := range cached[table] {
-			if strings.EqualFold(prefix+r.From, name) && strings.EqualFold(r.To, c.Name) {
-				return prefix + c.Name
-			}
+	for _, t := range s.layouts(g, stored, stored) {
+		isExcluded := slices.ContainsFunc(g.Excluded, func(name string) bool { return strings.EqualFold(name, t.prefix+r.From) })
+		if t.table != r.Table || (!isExcluded && placeOf(t.guarded, Column{Name: r.From}) < 0) {
+			continue
 		}
+		if at := placeOf(t.before, Column{Name: r.To}); at >= 0 && t.isCached(t.before[at]) {
+			return t.before[at].fullName(), true
+		}
+		return t.prefix + r.To, false
 	}
-	return ""
+	return "", false
 }
 
 // MarkUsurped returns the columns of a record with the mark on one of them.

@@ -35,8 +35,10 @@ func TestExclusion_ColumnThatTakesTheNameOfACachedOneStaysOut(t *testing.T) {
 	s.exec("ALTER TABLE @ DROP note", "UPDATE @ SET n = 1")
 	s.eventually("a true barrier after a plain DROP", s.isCurrent)
 
-	s.exec("ALTER TABLE @ DROP phone, RENAME COLUMN phone_full TO phone", "UPDATE @ SET n = 2 WHERE id = 1")
-	s.awaitWhy("@", "seems to have taken the name of column phone")
+	s.exec("ALTER TABLE @ RENAME COLUMN phone_full TO tmp", "ALTER TABLE @ DROP phone, RENAME COLUMN tmp TO phone", "UPDATE @ SET n = 2 WHERE id = 1")
+	if status := s.awaitWhy("@", "seems to have taken the name of column phone"); !strings.HasSuffix(status.Next, " --exclude phone") {
+		t.Errorf("the advice is %q", status.Next)
+	}
 	s.applyEntry("exclude: [phone_full, note]").Want(t, 64, `exclude: ["phone"]`)
 	s.wantNoKeyWith("plum")
 
@@ -45,6 +47,28 @@ func TestExclusion_ColumnThatTakesTheNameOfACachedOneStaysOut(t *testing.T) {
 	if got, want := s.get("@:1"), `{"id":1,"n":2}`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
+}
+
+func TestExclusion_ColumnThatTakesTheNameOfACachedOneStaysOutOfItsChildren(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	s := newScene(t, newWorld(t, api.WayBinlog, 1), "posts")
+	s.exec("CREATE TABLE @_users (id INT PRIMARY KEY, phone VARCHAR(20), phone_full VARCHAR(20), note INT)", "INSERT INTO @_users VALUES (1, '12', 'plum', 0)",
+		"CREATE TABLE @ (id INT PRIMARY KEY, user_id INT, note INT, remark INT, FOREIGN KEY (user_id) REFERENCES @_users (id))", "INSERT INTO @ VALUES (1, 1, 0, 0)")
+	s.quiesce("cache add @_users --exclude phone_full", 0)
+	s.quiesce("cache add @ --parent @_users --columns @_users.phone --exclude note", 0)
+
+	s.exec("ALTER TABLE @_users RENAME COLUMN note TO remark", "UPDATE @ SET remark = 1")
+	s.eventually("a true barrier after those names have met in another table", s.isCurrent)
+
+	s.exec("ALTER TABLE @_users DROP phone, RENAME COLUMN phone_full TO phone", "UPDATE @ SET remark = 2")
+	status := s.awaitWhy("@", "seems to have taken the name of column "+s.named("@_users.phone"))
+	if value := s.get("@:1"); strings.Contains(value, "plum") || !strings.Contains(status.Next, "--exclude") {
+		t.Errorf("the key has %s, and the advice is %q", value, status.Next)
+	}
+
+	s.quiesce("cache add @ --columns @_users.phone", 0, "because you have named it")
+	s.eventually("the named column", func() bool { return strings.Contains(s.get("@:1"), "plum") })
 }
 
 func TestExclusion_HoldsInAParentAndAnEmbeddedTableThroughMigrations(t *testing.T) {

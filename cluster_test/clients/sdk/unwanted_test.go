@@ -27,6 +27,7 @@ func TestDrain_FinishesAGetThatWritesAndNamesOneThatItLeaves(t *testing.T) {
 	}{
 		"it writes with its context":      {statement: "INSERT INTO t VALUES (?, '')", hasContext: true},
 		"it writes without a context":     {statement: "INSERT INTO t VALUES (?, '')"},
+		"it began a long write before":    {statement: "INSERT INTO t SELECT n, '' FROM (SELECT ? AS n) step WHERE SLEEP(IF(n = 0, 5, 0)) = 0"},
 		"it only reads":                   {statement: "SELECT ?", hasContext: true, wantCode: client.ExitLeftovers},
 		"it reads, and other work writes": {statement: "SELECT ?", writesBackground: true, wantCode: client.ExitLeftovers},
 	} {

@@ -48,7 +48,9 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 			s.noteMigrated(m.name)
 		}
 		for _, rename := range e.renamed {
-			s.renamed = append(s.renamed, Renamed{Mapping: m.name, Rename: rename})
+			for _, rename.Table = range m.rolesOf(t) {
+				s.renamed = append(s.renamed, Renamed{Mapping: m.name, Rename: rename})
+			}
 		}
 	}
 

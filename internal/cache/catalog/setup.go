@@ -74,12 +74,14 @@ func (m Mappings) setup(ctx context.Context, name string, rule *mapping.Mapping)
 	}
 	out.Evicted = id.Evicted()
 	if err != nil {
+		out.Unexamined = true
 		return out, nil
 	}
 
 	hasNoKeys, err := m.existing(ctx, name, rule, source, out)
 	onlyRemoves := errors.Is(err, rediscache.ErrDenied) && !rule.NeedsRow() // such an account overwrites nothing
 	if err != nil && !onlyRemoves {
+		out.Unexamined = true
 		out.Obstacles = append(out.Obstacles, "the keys that Redis has already cannot be examined: "+PublicReason(err))
 	}
 	if err != nil || spec.Mode != mapping.WriteThrough {

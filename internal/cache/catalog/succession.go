@@ -49,7 +49,7 @@ func (m Mappings) succession(name string, planned *mapping.Mapping, columns []by
 	hasShards := old.Sharded || planned.Spec().Sharded
 	next.OtherShards = present.Name != "" && hasShards && !sameTables(old, planned.Spec())
 	if present.Name != "" && old.Mode != mapping.Invalidate && sameTables(old, planned.Spec()) {
-		next.Gained = planned.Spec().Gained(present.Gained, present.ExcludedColumns(), present.Columns, columns)
+		next.Gained = planned.Spec().Gained(GuardOf(present), present.Columns, columns)
 	}
 
 	var residue mapping.Residue

@@ -78,6 +78,7 @@ type TableChecks struct {
 	looked  map[string]time.Time      // time of the last check, by mapping
 	seen    map[string]sighting       // by mapping, in this term
 	storage map[string]storageReading // by source
+	aliases map[string]aliases        // by mapping
 
 	// The checks of one round share what concerns a whole source.
 	accountFaults coalesce.Group[string]
@@ -92,7 +93,7 @@ type TableChecks struct {
 // NewTableChecks returns the checks of the tables of the sources.
 func NewTableChecks(servers Servers, log leader.Log, logger *slog.Logger) *TableChecks {
 	c := &TableChecks{sources: map[string]checkedTable{}, outboxes: map[string]checkedTriggers{}, shards: servers.Sources, log: log, logger: logger,
-		looked: map[string]time.Time{}, seen: map[string]sighting{}, storage: map[string]storageReading{}, nudged: make(chan struct{}, 1),
+		looked: map[string]time.Time{}, aliases: map[string]aliases{}, seen: map[string]sighting{}, storage: map[string]storageReading{}, nudged: make(chan struct{}, 1),
 		ddlLooks: map[string]*ddlLooks{}}
 	for name, s := range servers.Sources {
 		c.sources[name] = s
@@ -234,7 +235,7 @@ func (c *TableChecks) followOrFail(ctx context.Context, record fsm.Mapping) (now
 	defer cancel()
 	found, present, err := c.compare(ctx, record)
 	if err == nil {
-		found = WithExclusions(record, found, present)
+		c.log.View(func(s *fsm.State) { found = WithExclusions(s, record, found, present) })
 	}
 	if err != nil || found == nil {
 		return record, present, err

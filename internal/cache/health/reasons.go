@@ -180,6 +180,9 @@ func (f *Facts) deadLetters() string {
 // tableChanged returns why the mapping no longer fits its table.
 func (f *Facts) tableChanged() *finding {
 	m := f.Mapping
+	if column := f.Spec.MarkedAsUsurped(m.Columns); column != "" {
+		return unknown(api.CacheTableChanged, explain.Cause(m.Changed)+f.fileRemark(), f.addCommand()+" --exclude "+text.Shell(column))
+	}
 	if fsm.TableChangeOf(m.Changed.Detail()).Remedy != fsm.RemedyRestore {
 		return unknown(api.CacheTableChanged, explain.Cause(m.Changed)+f.fileRemark(), f.refitCommand())
 	}

@@ -70,6 +70,7 @@ func (p *Planner) Command(ctx context.Context, plan api.CachePlan) (fsm.PutCache
 		var columns []mapping.Column
 		_ = json.Unmarshal(checked.Columns, &columns) // the check has encoded them
 		next.Residue = next.Residue.WithTemplates(p.keptTemplates(p.stored(plan.Name), spec, columns))
+		next.Gained = knownAfterChange(p.stored(plan.Name), spec, mapping.Guard{Excluded: plan.Excluded, Known: next.Gained}, checked.Columns)
 	}
 	p.Log.View(func(s *fsm.State) {
 		c.Schedule = schedule(s, plan, spec.OwnsPrefix)
@@ -154,4 +155,16 @@ func schedule(s *fsm.State, plan api.CachePlan, ownsPrefix bool) *fsm.PutSchedul
 	x.Orphans = ownsPrefix
 	return &fsm.PutSchedule{Mapping: plan.Name, ReconciliationOptions: x.ReconciliationOptions, Cron: x.Cron, Zone: x.Zone,
 		JitterMs: x.JitterMs, WindowFrom: x.WindowFrom, WindowTo: x.WindowTo, WallMs: now}
+}
+
+// knownAfterChange is [mapping.Spec.KnownAfterChange] for a record. Only a cache that has written the same table vouches for its columns.
+func knownAfterChange(record fsm.Mapping, spec mapping.Spec, now mapping.Guard, columns []byte) []string {
+	former := mapping.SpecOf(record.Spec)
+	if former.Mode == mapping.Invalidate || former.TableName() != spec.TableName() {
+		former = mapping.Spec{}
+	}
+	if spec.Mode == mapping.Invalidate {
+		return nil
+	}
+	return spec.KnownAfterChange(former, catalog.GuardOf(record), now, columns)
 }

@@ -24,6 +24,7 @@ func TestUsurpedColumn_IsCachedOnlyIfAPersonNamesIt(t *testing.T) {
 		"the two have swapped their names":        {[]api.TableColumn{id, phone, city, full}, []api.TableColumn{id, full, city, phone}, true},
 		"the excluded column is dropped":          {[]api.TableColumn{id, phone, full, city}, []api.TableColumn{id, phone, city}, false},
 		"the cached one is widened":               {[]api.TableColumn{id, short, full, city}, []api.TableColumn{id, phone, full, city}, false},
+		"a column is added beside it as well":     {[]api.TableColumn{id, short, full, city}, []api.TableColumn{id, phone, full, column("nick", "int"), city}, false},
 		"the excluded column is moved":            {[]api.TableColumn{id, phone, city, full}, []api.TableColumn{full, id, phone, city}, false},
 	} {
 		for _, isSeen := range []bool{false, true} {
@@ -48,12 +49,80 @@ func TestUsurpedColumn_IsCachedOnlyIfAPersonNamesIt(t *testing.T) {
 			}
 
 			for request, want := range map[string]bool{"apply {exclude: [phone_full, phone]}": false, "add --exclude phone": false,
-				"apply {columns: [id, phone]}": true, "add --columns *,phone": true} {
+				"apply {columns: [id, phone]}": len(c.after) < len(c.before), "add --columns *,phone": true} {
 				plan := w.plan(w.request(request))
-				if got := lists(mapping.SpecOf(plan.Spec).Columns, "phone"); got != want || len(plan.Obstacles) > 0 {
+				if got := lists(mapping.SpecOf(plan.Spec).Columns, "phone"); got != want || (len(plan.Obstacles) > 0) != (!want && request == "apply {columns: [id, phone]}") {
 					t.Errorf("%s: %s caches the column: %t, want %t: %s", name, request, got, want, said(plan))
 				}
 			}
+		}
+	}
+}
+
+func TestUsurpedColumn_IsNotConfirmedByAnUnchangedFile(t *testing.T) {
+	t.Parallel()
+	const file = "apply {columns: [id, phone, city], exclude: [phone_full]}"
+	id, phone, city, full := column("id", "int"), column("phone", varchar), column("city", varchar), column("phone_full", varchar)
+	w := newWorld(t)
+	w.users.Columns = []api.TableColumn{id, phone, city, full}
+	w.carryOut(w.plan(w.request(file)))
+	w.users.Columns = []api.TableColumn{id, city, phone}
+	tableChecks{w}.Check(t.Context(), cache)
+	w.users.Columns = append(w.users.Columns, full)
+
+	if plan := w.plan(w.request(file)); len(plan.Obstacles) == 0 || !strings.Contains(said(plan), "--columns id,phone,city") {
+		t.Fatalf("the file is not refused with a command: %s", said(plan))
+	}
+	w.carryOut(w.plan(w.request("add --columns id,phone,city")))
+	if plan := w.plan(w.request(file)); len(plan.Obstacles) > 0 {
+		t.Errorf("after that command, the file is refused: %s", said(plan))
+	}
+}
+
+func TestExclusion_HoldsBackNoColumnThatWasOnlyLeftOutOfAList(t *testing.T) {
+	t.Parallel()
+	const all, listed = "apply {exclude: [salary]}", "apply {columns: [id, email]}"
+	for _, c := range []struct{ steps, want string }{
+		{all + "; " + listed + "; " + all, "id email height photo"},
+		{all + "; " + listed + "; add nick; " + all, "id email height photo nick"},
+		{all + "; add --columns id; add --columns *", "id email height photo"},
+		{"apply {columns: [id], exclude: [salary]}; " + all, "id email height photo"},
+		{listed + "; " + all + "; " + listed + "; " + all, "id email height photo"},
+		{all + "; " + listed + "; rename salary pay; " + all, "id email"},
+		{all + "; rename salary pay; " + listed + "; " + all, "id email height photo"},
+		{"apply {}; rename salary pay; apply {columns: [id], exclude: [salary]}; " + all, "id email height photo"},
+		{"apply {}; rename salary pay; " + all + "; " + all, "id email height photo"},
+	} {
+		w := newWorld(t)
+		for step := range strings.SplitSeq(c.steps, "; ") {
+			if step == "add nick" || strings.HasPrefix(step, "rename") {
+				w.migrate(step)
+			} else {
+				w.carryOut(w.plan(w.request(step)))
+			}
+			tableChecks{w}.Check(t.Context(), cache)
+		}
+		if got := strings.Join(cachedBy(w.spec()), " "); got != c.want {
+			t.Errorf("%s: the cache has %q, want %q", c.steps, got, c.want)
+		}
+	}
+}
+
+func TestExclusion_OfAKeyOrADroppedColumnHoldsBackNoAppendedOne(t *testing.T) {
+	t.Parallel()
+	for _, excluded := range []string{"id", "user_id", "draft"} {
+		w, file := newWorld(t), "apply {embed: [posts], exclude: [posts."+excluded+"]}"
+		w.carryOut(w.plan(w.request(file)))
+		if excluded == "draft" {
+			w.posts.Columns = slices.DeleteFunc(w.posts.Columns, func(c api.TableColumn) bool { return c.Name == excluded })
+			tableChecks{w}.Check(t.Context(), cache)
+			w.carryOut(w.plan(w.request(file)))
+		}
+
+		w.posts.Columns = append(w.posts.Columns, column("likes", "int"))
+		plan := w.plan(w.request(file))
+		if !slices.Contains(cachedBy(mapping.SpecOf(plan.Spec)), "posts.likes") {
+			t.Errorf("beside the excluded posts.%s: %s", excluded, said(plan))
 		}
 	}
 }

@@ -187,10 +187,10 @@ func TestExclusion_NoHistoryPublishesItsData(t *testing.T) {
 		{false, false, false, exclusionTally{4497, 0, 507, 2109}, exclusionTally{4497, 1572, 507, 690}},
 		{false, true, true, exclusionTally{4497, 0, 756, 1512}, exclusionTally{4497, 1323, 756, 600}},
 		{false, true, false, exclusionTally{4497, 0, 825, 1929}, exclusionTally{4497, 1254, 825, 690}},
-		{true, false, true, exclusionTally{4497, 0, 507, 1020}, exclusionTally{4497, 1490, 507, 316}},
-		{true, false, false, exclusionTally{4497, 0, 507, 1428}, exclusionTally{4497, 1490, 507, 316}},
-		{true, true, true, exclusionTally{4497, 0, 703, 1020}, exclusionTally{4497, 1294, 703, 316}},
-		{true, true, false, exclusionTally{4497, 0, 719, 1320}, exclusionTally{4497, 1244, 753, 316}},
+		{true, false, true, exclusionTally{4497, 0, 507, 1014}, exclusionTally{4497, 1490, 507, 316}},
+		{true, false, false, exclusionTally{4497, 0, 507, 1356}, exclusionTally{4497, 1490, 507, 316}},
+		{true, true, true, exclusionTally{4497, 0, 703, 1014}, exclusionTally{4497, 1294, 703, 316}},
+		{true, true, false, exclusionTally{4497, 0, 753, 1236}, exclusionTally{4497, 1244, 753, 316}},
 	} {
 		t.Run(fmt.Sprintf("embedded=%t,last=%t,watched=%t", c.isEmbedded, c.isLast, c.isWatched), func(t *testing.T) {
 			t.Parallel()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quiescehq/quiesce/client/api"
 	"github.com/quiescehq/quiesce/fsm"
+	"github.com/quiescehq/quiesce/internal/cache/catalog"
 	"github.com/quiescehq/quiesce/internal/mapping"
 )
 
@@ -42,6 +43,9 @@ func (d *stating) findOwnCaches(ctx context.Context) {
 		return
 	}
 
+	if d.old != nil {
+		d.Log.View(func(s *fsm.State) { d.guard = catalog.GuardWithOthers(s, d.record) })
+	}
 	d.ownCaches = map[string][]ownCache{}
 	for name, table := range d.embedded {
 		caches := d.storedCachesOf(table)
@@ -72,9 +76,9 @@ func (d *stating) storedCachesOf(table api.Table) (caches []ownCache) {
 
 		o, excluded := ownCache{name: m.Name, stored: spec.Columns}, m.ExcludedColumns()
 		hasExclusion := slices.ContainsFunc(excluded, func(name string) bool { return !strings.Contains(name, ".") })
-		gained := spec.Gained(m.Gained, excluded, m.Columns, present)
+		harmless := mapping.Guard{Known: spec.Gained(catalog.GuardOf(m), m.Columns, present)}
 		for _, name := range columnNames(table) {
-			mayBeExcluded := hasExclusion && !lists(spec.Columns, name) && !slices.Contains(gained, name)
+			mayBeExcluded := hasExclusion && !lists(spec.Columns, name) && !harmless.Knows(name)
 			if mayBeExcluded || slices.Contains(excluded, name) {
 				o.keptOut = append(o.keptOut, name)
 			}

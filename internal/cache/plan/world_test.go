@@ -87,7 +87,7 @@ func (w *world) Inspect(ctx context.Context, name string, spec []byte) (api.Mapp
 	return api.MappingCheck{OK: err == nil, Setup: &api.MappingSetup{PrefixUnused: true}}, err
 }
 
-func (w *world) Check(_ context.Context, _ string, raw []byte) (catalog.Checked, error) {
+func (w *world) Check(_ context.Context, name string, raw []byte) (catalog.Checked, error) {
 	spec := mapping.SpecOf(raw)
 	columns := columnsOf(w.users)
 	for _, c := range columnsOf(w.posts) {
@@ -101,7 +101,12 @@ func (w *world) Check(_ context.Context, _ string, raw []byte) (catalog.Checked,
 	if err == nil && !isUnique && spec.Mode != mapping.Invalidate {
 		err = &mapping.InvalidError{Faults: []mapping.Fault{{Field: "key_columns", Reason: "need a unique index"}}}
 	}
-	return catalog.Checked{Spec: raw, Source: spec.Source, Target: spec.Target, Table: spec.Table, Columns: encoded(columns)}, err
+	checked := catalog.Checked{Spec: raw, Source: spec.Source, Target: spec.Target, Table: spec.Table, Columns: encoded(columns)}
+	checked.Succession = &fsm.Succession{}
+	if record, exists := w.state.Mapping(name); exists && record.Table == spec.Table {
+		checked.Succession.Gained = spec.Gained(catalog.GuardOf(record), record.Columns, checked.Columns)
+	}
+	return checked, err
 }
 
 // tableChecks is the leader, which notes when a mapping no longer fits its table.
@@ -120,7 +125,7 @@ func (c tableChecks) Check(ctx context.Context, name string) {
 	} else {
 		seen.Columns = checked.Columns
 	}
-	if found := catalog.WithExclusions(record, &seen, nil); found != nil {
+	if found := catalog.WithExclusions(c.w.state, record, &seen, nil); found != nil {
 		c.w.log(*found)
 	}
 }
