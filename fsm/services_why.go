@@ -32,6 +32,16 @@ func shortened(causes []Why) []Why {
 	return append(causes[:whyChildrenMax-1:whyChildrenMax-1], Why{Text: fmt.Sprintf("And %d more.", rest)})
 }
 
+// WhyInstanceAlone is WhyInstance with the work that an ended instance has left behind. That is no cause of what a service or a rollout
+// waits for, so their explanations do without it.
+func (s *services) WhyInstanceAlone(v Instance) Why {
+	w := s.WhyInstance(v)
+	if v.EndedAt != 0 {
+		w.Children = append(w.Children, v.whyUnfinished()...)
+	}
+	return w
+}
+
 // WhyInstance explains the state of an instance and what it waits for.
 func (s *services) WhyInstance(v Instance) Why {
 	name, now := v.Service+"/"+v.Name, v.since()
@@ -113,7 +123,7 @@ func (v Instance) whyUnfinished() (causes []Why) {
 
 func (s *services) whyGone(v Instance) Why {
 	name := v.Service + "/" + v.Name
-	w := Why{Since: v.EndedAt, Children: v.whyUnfinished()}
+	w := Why{Since: v.EndedAt}
 	switch v.State {
 	case InstanceLost:
 		w.Text = name + " was lost: it sent no keepalive"
@@ -138,14 +148,14 @@ func (s *services) whyGone(v Instance) Why {
 			w.Text += fmt.Sprintf(". It was replaced %d times, last by %s/%s.", times, next.Service, next.Name)
 		}
 		if !next.Available() {
-			w.Children = append(w.Children, s.WhyInstance(next))
+			w.Children = []Why{s.WhyInstance(next)}
 		}
 		return w
 	}
 	if service, ok := s.services.get(v.Service); ok && v.Served && v.Intent != IntentRemove && s.missing(service) > 0 {
 		if next, started := s.starting(v.Service, v.Name); started {
 			w.Text += ". Its replacement is not available yet."
-			w.Children = append(w.Children, s.WhyInstance(next))
+			w.Children = []Why{s.WhyInstance(next)}
 			return w
 		}
 		w.Text += ". Its replacement has not started."

@@ -131,7 +131,6 @@ func (s *Server) getCache(ctx context.Context, _ *struct{}) (*answer[api.Cache],
 	if err != nil {
 		return nil, err
 	}
-	s.view(func(v view) { found[0].FormerKeys = health.FormerKeys(v.State, name) })
 	return &answer[api.Cache]{Index: s.revision(), Body: found[0]}, nil
 }
 

@@ -109,7 +109,7 @@ func (v view) why(about string) (api.Why, *refusal) {
 	switch kind {
 	case "instance":
 		if x, ok := v.Instance(subject); ok {
-			return v.whyOf(v.WhyInstance(x)), nil
+			return v.whyOf(v.WhyInstanceAlone(x)), nil
 		}
 		return api.Why{}, absent(fsm.CodeInstanceNotFound, subject, 0)
 	case "service":

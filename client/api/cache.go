@@ -90,8 +90,6 @@ type Cache struct {
 
 	UncachedRow string `json:"uncached_row,omitempty" doc:"Values that identify a row which cannot be cached, for people. Barriers do not cover such a row. Only for callers who may operate the cache"`
 
-	FormerKeys []FormerKeys `json:"former_keys,omitempty" doc:"Only if one cache is requested: what it has left in Redis"`
-
 	Incident *Incident    `json:"incident,omitempty" doc:"The failure of a server that is behind the reason"`
 	Pause    *OutboxPause `json:"pause,omitempty" doc:"With the reason paused, if the caller may read what was paused"`
 }

@@ -34,8 +34,8 @@ func cache(r *reader) data {
 	out["File"] = fileOf(r, name)
 	out["Table"] = tableName(spec)
 	out["IsRemoving"] = status != nil && status.Reason == api.CacheRemoving
-	if status != nil {
-		out["FormerKeys"] = status.FormerKeys
+	if status != nil && status.Note != "" { // former keys always have a note, and the list of all caches may be long
+		out["FormerKeys"] = formerKeysOf(ask[api.Caches](r, "/v1/caches", nil), name)
 	}
 	out["Migrated"] = status != nil && status.Reason == api.CacheTableChanged && spec.Mode != "invalidate"
 	if history := ask[api.CacheHistory](r, cachePath(name)+"/history", nil); history != nil {

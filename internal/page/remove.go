@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -33,19 +34,28 @@ func removalPlan(r *reader) data {
 	if status == nil {
 		return nil
 	}
+	all := ask[api.Caches](r, "/v1/caches", nil)
+	if all == nil {
+		return nil
+	}
 	return data{"Spec": spec, "Table": tableName(spec), "File": fileOf(r, name), "HasTriggers": status.Way == api.WayTrigger, "OwnsKeys": ownsKeys(spec),
-		"FormerKeys": status.FormerKeys}
+		"FormerKeys": formerKeysOf(all, name)}
+}
+
+// formerKeysOf returns what one cache has left in Redis. all may be nil.
+func formerKeysOf(all *api.Caches, name string) []api.FormerKeys {
+	return slices.DeleteFunc(slices.Clone(cmp.Or(all, &api.Caches{}).FormerKeys), func(keys api.FormerKeys) bool { return keys.Cache != name })
 }
 
 const removeFormerKeys = "remove-former-keys"
 
 // hastened returns a cleanup that removes at once the former keys for which the cleanup of a form waits.
 func hastened(r *reader, f form) (api.NewCleanup, error) {
-	var cache api.Cache
-	if err := r.send(http.MethodGet, cachePath(f.on), nil, &cache); err != nil {
+	var all api.Caches
+	if err := r.send(http.MethodGet, "/v1/caches", nil, &all); err != nil {
 		return api.NewCleanup{}, err
 	}
-	for _, former := range cache.FormerKeys {
+	for _, former := range formerKeysOf(&all, f.on) {
 		if former.Cleanup == f.number && f.number != 0 {
 			return removal.FormerKeys{FormerKeys: former}.Cleanup(), nil
 		}
