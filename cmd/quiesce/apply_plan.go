@@ -339,7 +339,7 @@ func (a *addition) conflictsWith(other *addition) bool {
 }
 
 // planRemovals finds what the files have declared earlier, and no longer have.
-func (p *filePlan) planRemovals(context.Context) error {
+func (p *filePlan) planRemovals(ctx context.Context) error {
 	isDropped := func(kind, name, file string, declared bool) bool {
 		dropped := !declared && slices.Contains(p.app.Files, file)
 		if dropped && !p.asked.prune {
@@ -354,6 +354,9 @@ func (p *filePlan) planRemovals(context.Context) error {
 			p.changes = append(p.changes, removalOf(m, p.asked.keys))
 		}
 	}
+	if err := p.noteFormerKeys(ctx); err != nil {
+		return err
+	}
 
 	for _, s := range p.services {
 		declared := slices.ContainsFunc(p.app.Services, func(x appfile.Service) bool { return x.Name == s.Name })
@@ -366,6 +369,23 @@ func (p *filePlan) planRemovals(context.Context) error {
 		p.changes = append(p.changes, &change{Kind: kindService, Name: s.Name, Action: actionRemove})
 	}
 	return nil
+}
+
+// noteFormerKeys lists the former keys that go with the keys of the removed caches.
+func (p *filePlan) noteFormerKeys(ctx context.Context) error {
+	if !slices.ContainsFunc(p.changes, func(c *change) bool { return c.removal.keys }) {
+		return nil
+	}
+
+	all, err := p.remover().FindFormerKeys(ctx, false)
+	for _, c := range p.changes {
+		for _, former := range all {
+			if c.removal.keys && former.Cache == c.Name && former.WhyStay == "" {
+				c.note("keys", "so are the former keys "+former.String())
+			}
+		}
+	}
+	return err
 }
 
 // removalOf returns the change that removes a cache. Even with keys, it removes only keys that Quiesce has written.

@@ -78,3 +78,15 @@ func TestFormerKeys_ThatBeginWithAColumnCanBeRemoved(t *testing.T) {
 	s.holds("@", "0", "EXISTS", "1:item", "2:item", "3:item")
 	s.holds("@", "2", "EXISTS", "7:item", "item:1")
 }
+
+func TestFormerKeys_AreListedInThePlanOfARemoval(t *testing.T) {
+	tier.Full(t)
+	s := itemsScene(t)
+	s.applyEntry("key: 'old:{id}'").Want(t, 0)
+	s.applyEntry("key: 'new:{id}'").Want(t, 0)
+	s.operator.Write(t, "empty.yaml", s.named("{name: @, services: {web: {}}}"))
+	s.quiesce("apply -f empty.yaml --prune --keys --yes", 0, "so are the former keys old:{id}")
+	if left := s.countKeys("old:1", "new:1"); left != 0 {
+		t.Errorf("%d keys are left, want none", left)
+	}
+}
