@@ -146,7 +146,8 @@ func (s *Server) formerCleanups(ctx context.Context, name string, allOwned bool)
 			continue
 		}
 		cleanup, err := s.cleanupCommand(ctx, former.Cleanup())
-		if err == nil && len(cleanups) < fsm.FormerCleanupsMax {
+		endsUpgrade := cleanup.IsRecorded && s.rep.Level() < fsm.Level // nobody expects that of a removal
+		if err == nil && !endsUpgrade && len(cleanups) < fsm.FormerCleanupsMax {
 			cleanups = append(cleanups, cleanup)
 		}
 	}

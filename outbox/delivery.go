@@ -339,6 +339,7 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 	for _, it := range rendered {
 		own := outcomes[:len(it.keys)]
 		outcomes = outcomes[len(own):]
+		excuseFormerKeys(own[len(own)-d.rule.formerKeys:])
 		if at := slices.Index(own, rediscache.OutcomeOtherType); at >= 0 {
 			it.foreign = it.keys[at]
 		}
@@ -367,6 +368,16 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 		return false
 	}
 	return again
+}
+
+// excuseFormerKeys counts a former key as written if somebody else has taken it over, so that it cannot make its row fail.
+func excuseFormerKeys(outcomes []rediscache.Outcome) {
+	for i, outcome := range outcomes {
+		switch outcome {
+		case rediscache.OutcomeWrongType, rediscache.OutcomeOtherType, rediscache.OutcomeForeignGuard:
+			outcomes[i] = rediscache.OutcomeApplied
+		}
+	}
 }
 
 // outcomeRanks orders the outcomes of one item's keys, the most important first: writes that can never succeed, unknown

@@ -41,6 +41,8 @@ type rule struct {
 	// waits means that the table no longer fits the mapping. No value can be written until a person has acted, but the former one
 	// must not be served meanwhile. So an event invalidates its keys, and a reconciliation writes them when the table fits again.
 	waits bool
+
+	formerKeys int // the last keys of each row: see mapping.Cache.CompileKeeping
 }
 
 // readsRows reports whether deliveries depend on the values of rows.
@@ -70,7 +72,7 @@ func (l *lane) follows(record fsm.Mapping) bool {
 
 // compile returns the compiled mapping of a record.
 func (p Parts) compile(record fsm.Mapping) (*mapping.Mapping, error) {
-	return p.Mappings.CompileWith(record.Name, record.Revision, record.Spec, record.Columns, (*mapping.Residue)(record.Residue))
+	return p.Mappings.CompileKeeping(record.Name, record.Revision, record.Spec, record.Columns, (*mapping.Residue)(record.Residue))
 }
 
 // follow updates the lane for a new or changed record. Running batches keep the rule with which they began.
@@ -92,6 +94,9 @@ func (r *run) follow(record fsm.Mapping) {
 	l.rows = min(l.rows, l.rowsMax)
 	next := &rule{name: record.Name, revision: record.Revision, mapping: compiled, source: r.parts.sourceOf(record), target: r.parts.Targets[record.Target]}
 	next.waits = record.Changed != ""
+	if len(record.KeptTemplates()) > 0 {
+		next.formerKeys = compiled.KeyCount() - len(mapping.SpecOf(record.Spec).Templates())
+	}
 	l.source = nil
 	if next.readsRows() {
 		l.source = r.circuit(circuitName{kind: kindSource, name: record.Source, table: record.Table})

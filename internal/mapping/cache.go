@@ -68,19 +68,23 @@ func (c *Cache) CompileWith(name string, revision uint64, spec, columns []byte, 
 		return have.clearing, nil
 	}
 
-	// A former key must never stop its cache, so it is left out if it no longer fits.
-	keeping := m
-	if len(residue.Templates) > 0 {
-		if both, err := WithFormerKeys(SpecOf(spec), revision, decodeColumns(columns), residue.Templates); err == nil {
-			keeping = both
-		}
-	}
-
-	have.clearing, have.residue = keeping.withResidue(residue), *residue
+	have.clearing, have.residue = m.withResidue(residue), *residue
 	if have.mapping == m { // otherwise it was replaced meanwhile
 		c.compiled[name] = have
 	}
 	return have.clearing, nil
+}
+
+// CompileKeeping is CompileWith for deliveries, which also write the residue's former keys, after the others. Nobody compares those or
+// looks for their orphans, and they are left out if they no longer fit, because they must never stop their cache.
+func (c *Cache) CompileKeeping(name string, revision uint64, spec, columns []byte, residue *Residue) (*Mapping, error) {
+	if residue != nil && len(residue.Templates) > 0 {
+		both, _ := json.Marshal(SpecOf(spec).WithFormerKeys(residue.Templates)) // it was read from JSON
+		if m, err := c.CompileWith(name+" with former keys", revision, both, columns, residue); err == nil {
+			return m, nil
+		}
+	}
+	return c.CompileWith(name, revision, spec, columns, residue)
 }
 
 // SpecOf returns a stored specification. If this version cannot read it, the result is incomplete; compiling it then

@@ -1,6 +1,10 @@
 package mapping
 
-import "slices"
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+)
 
 // Residue is what the keys of a mapping may still have from earlier ones. It has the fields of fsm.Residue.
 type Residue struct {
@@ -141,14 +145,25 @@ func (m *Mapping) Covers(other *Mapping) bool {
 	return !losesUpperCase
 }
 
-// WithFormerKeys compiles a mapping that also has some former templates as second keys.
-func WithFormerKeys(spec Spec, revision uint64, columns []Column, templates []string) (*Mapping, error) {
-	all := slices.Clone(spec.Templates())
+// WithFormerKeys returns the specification with some former templates as second keys.
+func (s Spec) WithFormerKeys(templates []string) Spec {
+	all := slices.Clone(s.Templates())
 	for _, template := range templates {
 		if !slices.Contains(all, template) {
 			all = append(all, template)
 		}
 	}
-	spec.SetTemplates(all)
-	return Compile(spec, revision, columns)
+	s.SetTemplates(all)
+	return s
+}
+
+// DiffersOnlyInKeys reports whether two specifications have the same values of the same rows in one target.
+func (s Spec) DiffersOnlyInKeys(other Spec) bool {
+	values := func(x Spec) []byte {
+		x.Key, x.Keys, x.KeyColumns, x.Fold = "", nil, nil, ""
+		x.Keep, x.MayBeAbsent, x.OwnsPrefix, x.Way = nil, nil, false, ""
+		text, _ := json.Marshal(x) // it was read from JSON
+		return text
+	}
+	return bytes.Equal(values(s), values(other))
 }

@@ -52,9 +52,6 @@ func (c *cleanup) stopKeeping(ctx context.Context) error {
 
 // formerlyWritten returns the keys that still have a value of Quiesce's. Another program may have taken over the others.
 func (c *cleanup) formerlyWritten(ctx context.Context, sweep Sweep, keys []string) (written []string, err error) {
-	var present fsm.Mapping
-	c.task.Log.View(func(s *fsm.State) { present, _ = s.Mapping(c.at.Mapping) })
-
 	for _, f := range c.former {
 		rule, err := c.compiled.CompileWith(f.ID(), 0, f.Spec, f.Columns, (*mapping.Residue)(f.Residue))
 		if err != nil {
@@ -63,23 +60,13 @@ func (c *cleanup) formerlyWritten(ctx context.Context, sweep Sweep, keys []strin
 		if !c.mayRemove(f) {
 			continue
 		}
+		c.noteFields(rule, f.Tracked)
 
-		// The cache may have gone on writing these keys, in the format of its present values.
-		rules := []*mapping.Mapping{rule}
-		kept, err := c.compiled.CompileWith(f.ID()+" kept", present.Revision, present.Spec, present.Columns,
-			(*mapping.Residue)(present.Residue.WithTemplates(c.at.Templates)))
-		if err == nil && present.Target == f.Target && kept.Spec().RecognizesOwnValues() && kept.Covers(rule) {
-			rules = append(rules, kept)
+		own, err := ownValues(ctx, sweep, rule, keys)
+		if err != nil {
+			return nil, err
 		}
-
-		for _, rule := range rules {
-			c.noteFields(rule, f.Tracked)
-			own, err := ownValues(ctx, sweep, rule, keys)
-			if err != nil {
-				return nil, err
-			}
-			written = append(written, own...)
-		}
+		written = append(written, own...)
 	}
 
 	slices.Sort(written)

@@ -45,6 +45,49 @@ func TestFormerKeys_AreRightUntilTheyAreRemoved(t *testing.T) {
 	s.holds("@", "of another program", "GET", "new:9")
 }
 
+func TestFormerKeys_GetNoValuesOfAnotherForm(t *testing.T) {
+	tier.Full(t)
+	s := itemsScene(t)
+	const first = "key: 'old:{id}', encoding: hash, exclude: [sku]"
+	s.applyEntry(first).Want(t, 0)
+	s.applyEntry("key: 'new:{id}', encoding: hash, columns: [id, sku, price]").Want(t, 0, "cannot be updated beside the new ones")
+	s.exec("UPDATE @ SET price = 11")
+	s.holds("@", "11", "HGET", "new:1", "price")
+	s.holds("@", "10", "HGET", "old:1", "price")
+
+	s.applyEntry(first).Want(t, 0)
+	s.holds("@", "11", "HGET", "old:1", "price")
+	s.holds("@", "0", "HEXISTS", "old:1", "sku")
+}
+
+func TestFormerKeys_NeverMakeTheirCacheFail(t *testing.T) {
+	tier.Full(t)
+	s := itemsScene(t)
+	s.quiesce("cache add @ --key 'old:{id}' --columns id,price", 0)
+	s.quiesce("cache add @ --key 'new:{id}' --yes", 0)
+	s.redis.Do("DEL", "old:1", "old:2")
+	s.redis.Do("RPUSH", "old:1", "of another program")
+	s.redis.Do("SET", "old:77", "counter")
+	s.exec("UPDATE @ SET price = 11 WHERE id = 1")
+	s.holds("@", `{"id":1,"price":11}`, "GET", "new:1")
+	s.quiesce("cache repair @", 0)
+
+	s.exec("TRUNCATE @")
+	s.holds("@", "0", "EXISTS", "new:3", "old:3")
+	s.holds("@", "2", "EXISTS", "old:1", "old:77")
+}
+
+func TestFormerKeys_CanGoToAnotherCache(t *testing.T) {
+	tier.Full(t)
+	s := itemsScene(t)
+	s.quiesce("cache add @ --key 'old:{id}' --columns id,price", 0)
+	s.quiesce("cache add @ --key 'new:{id}' --yes", 0)
+	s.quiesce("cache add second --table @ --key 'old:{id}' --columns id,sku --yes", 0)
+	s.exec("UPDATE @ SET price = 11 WHERE id = 1")
+	s.holds("@", `{"id":1,"price":11}`, "GET", "new:1")
+	s.holds("second", `{"id":1,"sku":"a"}`, "GET", "old:1")
+}
+
 func TestFormerKeys_ThatComeBackNeedNoPerson(t *testing.T) {
 	tier.Full(t)
 	s := itemsScene(t)

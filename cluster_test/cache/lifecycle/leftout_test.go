@@ -71,6 +71,23 @@ func TestExclusion_ColumnThatTakesTheNameOfACachedOneStaysOutOfItsChildren(t *te
 	s.eventually("the named column", func() bool { return strings.Contains(s.get("@:1"), "plum") })
 }
 
+func TestExclusion_RenameInAnEmbeddedTableConcernsOnlyThatTable(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	s := newScene(t, newWorld(t, api.WayBinlog, 1), "posts")
+	s.exec("CREATE TABLE @ (id INT PRIMARY KEY, note INT, remark INT)", "INSERT INTO @ VALUES (1, 0, 0)",
+		"CREATE TABLE @_votes (id INT PRIMARY KEY, post_id INT, note INT, n INT, ip VARCHAR(20), ip_full VARCHAR(20), FOREIGN KEY (post_id) REFERENCES @ (id))",
+		"INSERT INTO @_votes VALUES (1, 1, 0, 0, '12', 'plum')")
+	s.applyEntry("embed: [{table: @_votes, columns: [id, ip]}], exclude: [note, @_votes.ip_full]").Want(t, 0)
+
+	s.exec("ALTER TABLE @_votes RENAME COLUMN note TO remark", "UPDATE @ SET remark = 1")
+	s.eventually("a true barrier after the harmless rename", s.isCurrent)
+
+	s.exec("ALTER TABLE @_votes DROP ip, RENAME COLUMN ip_full TO ip", "UPDATE @ SET remark = 2")
+	s.awaitWhy("@", "seems to have taken the name of column "+s.named("@_votes.ip"))
+	s.wantNoKeyWith("plum")
+}
+
 func TestExclusion_HoldsInAParentAndAnEmbeddedTableThroughMigrations(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()

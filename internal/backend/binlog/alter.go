@@ -294,24 +294,6 @@ func clauses(tokens []token) (all [][]token) {
 	return append(all, tokens[start:])
 }
 
-// rolesOf returns the names by which a mapping's record knows one of its tables: see mapping.Column.Table.
-func (m followed) rolesOf(t *watched) (names []string) {
-	if m.parent != nil {
-		return []string{m.parent.Spec().Table}
-	}
-
-	spec := m.rule.Spec()
-	for _, e := range spec.Embed {
-		if strings.EqualFold(e.Table, t.name.table) {
-			names = append(names, e.Table)
-		}
-	}
-	if len(names) == 0 || strings.EqualFold(spec.Table, t.name.table) {
-		names = append(names, "")
-	}
-	return names
-}
-
 // Renamed is a column that has got another name in one of the tables of a mapping.
 type Renamed struct {
 	Mapping string

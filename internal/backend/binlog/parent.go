@@ -24,7 +24,7 @@ func (p *plan) addParentsOf(ctx context.Context, name string, rule *mapping.Mapp
 			return err
 		}
 
-		m := followed{name: name, rule: l.Rows, parent: l, key: l.Referred, uses: usedColumns(mapping.Spec{}, l)}
+		m := followed{name: name, rule: l.Rows, other: l.Spec().Table, parent: l, key: l.Referred, uses: usedColumns(mapping.Spec{}, l)}
 		counted := slices.Collect(maps.Keys(t.columns))
 		isGone := func(column string) bool { return t.columns[column].Name == "" }
 		if slices.ContainsFunc(m.uses, isGone) { // it may have been renamed to any other one

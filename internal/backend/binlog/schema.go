@@ -157,6 +157,7 @@ type followed struct {
 
 	ignores []string // the columns whose changes do not count: see shape.ignorable
 
+	other  string        // the table's name in the specification, if it is embedded or a parent
 	parent *mapping.List // if the table has parents of the mapping; key is then what their children refer to
 
 	label, shard string // of the table, if the mapping is sharded: see mapping.ShardColumn and Key
@@ -262,7 +263,8 @@ func (p *plan) addEmbedded(ctx context.Context, name string, rule *mapping.Mappi
 		if err != nil {
 			return err
 		}
-		t.mappings = append(t.mappings, followed{name: name, rule: l.Rows, key: l.Rows.KeyColumns(), uses: usedColumns(mapping.Spec{}, l)})
+		t.mappings = append(t.mappings, followed{name: name, rule: l.Rows, other: l.Spec().Table, key: l.Rows.KeyColumns(),
+			uses: usedColumns(mapping.Spec{}, l)})
 
 		others := slices.DeleteFunc(t.foreignKeys(), func(k foreignKey) bool {
 			return t != parent && k.parent == parent.name && sameNames(k.columns, l.Rows.KeyColumns()) && sameNames(k.referenced, rule.KeyColumns())

@@ -48,9 +48,8 @@ func (s *Stream) judge(e effect, t *watched, next *shape) {
 			s.noteMigrated(m.name)
 		}
 		for _, rename := range e.renamed {
-			for _, rename.Table = range m.rolesOf(t) {
-				s.renamed = append(s.renamed, Renamed{Mapping: m.name, Rename: rename})
-			}
+			rename.Table = m.other
+			s.renamed = append(s.renamed, Renamed{Mapping: m.name, Rename: rename})
 		}
 	}
 

@@ -100,7 +100,7 @@ func (m Mappings) keepersOf(name string, planned *mapping.Mapping) (names []stri
 	})
 
 	for _, other := range keepers {
-		rule, err := new(mapping.Cache).CompileWith("", 0, other.Spec, other.Columns, (*mapping.Residue)(other.Residue))
+		rule, err := new(mapping.Cache).CompileKeeping("", 0, other.Spec, other.Columns, (*mapping.Residue)(other.Residue))
 		if err == nil && rule.Meets(planned) {
 			names = append(names, other.Name)
 		}

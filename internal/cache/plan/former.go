@@ -36,13 +36,11 @@ func (p *Planner) plannedCleanup(name string, old, now mapping.Spec) *fsm.NewCle
 }
 
 // keptTemplates returns the former keys that a changed cache goes on writing until their cleanup, so that the former release reads nothing
-// stale during a deploy or after its rollback. That is possible for keys that name the same rows by columns of the new keys, and that
-// keep their Redis type.
+// stale during a deploy or after its rollback. That is possible for keys that consist of columns of the new ones. If the values change as
+// well, the former release might misread them.
 func (p *Planner) keptTemplates(record fsm.Mapping, now mapping.Spec, columns []mapping.Column) []string {
 	old := mapping.SpecOf(record.Spec)
-	hasSameRows := old.TableName() == now.TableName() && slices.Equal(old.AllSources(), now.AllSources()) && slices.Equal(old.PrimaryKey, now.PrimaryKey)
-	hasSameValues := now.Mode == mapping.WriteThrough && old.Target == now.Target && old.Encoding.Type() == now.Encoding.Type()
-	if !hasSameRows || !hasSameValues || p.Log.Level() < fsm.Level {
+	if now.Mode != mapping.WriteThrough || !now.DiffersOnlyInKeys(old) || p.Log.Level() < fsm.Level {
 		return nil
 	}
 
@@ -55,7 +53,7 @@ func (p *Planner) keptTemplates(record fsm.Mapping, now mapping.Spec, columns []
 	}
 
 	former, unusable := new(mapping.Cache).Compile(record.Name, record.Revision, record.Spec, record.Columns)
-	both, err := mapping.WithFormerKeys(now, 0, columns, kept)
+	both, err := mapping.Compile(now.WithFormerKeys(kept), 0, columns)
 	if unusable != nil || err != nil || !both.Covers(former) {
 		return nil
 	}
@@ -64,6 +62,14 @@ func (p *Planner) keptTemplates(record fsm.Mapping, now mapping.Spec, columns []
 
 // noteFormerKeys says what becomes of the keys that a changed cache no longer has.
 func (d *checking) noteFormerKeys() {
+	if d.old == nil {
+		return
+	}
+	kept := d.keptTemplates(d.record, d.spec, d.presentColumns(d.spec))
+	if ended := except(d.record.KeptTemplates(), slices.Concat(kept, d.spec.Templates())); len(ended) > 0 {
+		d.note("warning", "the former keys %s are no longer updated after this change", strings.Join(ended, ", "))
+	}
+
 	if !d.leavesKeys() || d.plannedCleanup(d.name, *d.old, d.spec) == nil {
 		if former := FormerKeys(d.name, *d.old, d.spec); former != "" {
 			d.note("changes", "%s", former)
@@ -78,12 +84,12 @@ func (d *checking) noteFormerKeys() {
 		fate = "No cleanup removes them unasked, because their values do not show who has written them; " + remove + " removes them"
 	}
 
-	if len(d.keptTemplates(d.record, d.spec, d.presentColumns(d.spec))) > 0 {
+	if len(kept) > 0 {
 		d.note("changes", "the former keys are updated for another hour, so that their readers can move. %s", fate)
 		return
 	}
 	d.note("warning", "the former keys cannot be updated beside the new ones, so their readers get stale values at once; "+
-		"to avoid that, list both templates under keys until those readers have moved")
+		"to avoid that, give the new keys a second cache, and remove this one when its readers have moved")
 	d.note("changes", "the former keys are no longer updated. %s", fate)
 }
 
