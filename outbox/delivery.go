@@ -339,7 +339,9 @@ func (d *delivery) take(rendered []*item, outcomes []rediscache.Outcome) (again 
 	for _, it := range rendered {
 		own := outcomes[:len(it.keys)]
 		outcomes = outcomes[len(own):]
-		excuseFormerKeys(own[len(own)-d.rule.formerKeys:])
+		if len(own) == d.rule.mapping.KeyCount() { // a removal may have other keys, and accepts any type
+			excuseFormerKeys(own[len(own)-d.rule.formerKeys:])
+		}
 		if at := slices.Index(own, rediscache.OutcomeOtherType); at >= 0 {
 			it.foreign = it.keys[at]
 		}
