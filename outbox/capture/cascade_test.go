@@ -274,7 +274,9 @@ func TestCascade_IntoALargeWriteThroughCacheCostsAnAdoptedOneNothing(t *testing.
 	release := w.hold("CALL clean_up()")
 	w.exec("DO SLEEP(2)", "DELETE FROM guests WHERE id = 2", "DO SLEEP(1)")
 	release()
-	w.expect(`carts["1"] carts["2"]`, "offers", "more than 50000")
+	if keys := w.expectNeeds(); len(keys) != 50_003 || !slices.Contains(keys, `carts["1"]`) || !slices.Contains(keys, `carts["2"]`) {
+		t.Errorf("got %d keys, want those of 50001 offers and of both carts", len(keys))
+	}
 }
 
 // The stream waits for longer than a snapshot lasts by itself. On MariaDB, it also waits between the two cascades for longer than a

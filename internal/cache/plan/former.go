@@ -40,7 +40,8 @@ func (p *Planner) plannedCleanup(name string, old, now mapping.Spec) *fsm.NewCle
 // well, the former release might misread them.
 func (p *Planner) keptTemplates(record fsm.Mapping, now mapping.Spec, columns []mapping.Column) []string {
 	old := mapping.SpecOf(record.Spec)
-	if now.Mode != mapping.WriteThrough || !now.DiffersOnlyInKeys(old) || p.Log.Level() < fsm.Level {
+	hasSameValues := now.DiffersOnlyInKeys(old) && record.Changed == "" // after a wait, a column may have another type
+	if now.Mode != mapping.WriteThrough || !hasSameValues || p.Log.Level() < fsm.Level {
 		return nil
 	}
 
@@ -89,7 +90,7 @@ func (d *checking) noteFormerKeys() {
 		return
 	}
 	d.note("warning", "the former keys cannot be updated beside the new ones, so their readers get stale values at once; "+
-		"to avoid that, give the new keys a second cache, and remove this one when its readers have moved")
+		"to avoid that, add a second cache with a prefix of its own, and remove this one when its readers have moved")
 	d.note("changes", "the former keys are no longer updated. %s", fate)
 }
 
