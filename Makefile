@@ -160,7 +160,7 @@ bench-typed: ## measure the typed cache in a fleet beside no cache and rueidisas
 bench-reconcile: ## measure reconciliations against a loop that only reads, and their memory for up to ten million rows, and spot checks, in about 35 minutes; BENCH=-short for a minute
 	@cd bench && GOWORK=off $(GO) build -o ../bin/bench-reconcile ./reconcile && exec ../bin/bench-reconcile $(BENCH)
 
-bench-repairs: ## count the passes over two million keys for 100 repairs and for new caches, and measure a large cascade, in about six minutes; BENCH='-nodes-of COMMIT' for an earlier build; the last line is JSON
+bench-repairs: ## count the passes over two million keys for 100 repairs and for new caches, and measure a large cascade and a parent's counter, in about six minutes; BENCH='-nodes-of COMMIT' for an earlier build; the last line is JSON
 	@exec $(LONG) cache/ordinary -test.run=Costs $(BENCH)
 
 bench-documents: ## check that no cached document is torn while leaders are killed, and measure their delivery and that of a parent's children, in about four minutes; BENCH='-only parents' for a part; the last line is JSON
