@@ -68,7 +68,8 @@ func (s Spec) KnownAfterChange(former Spec, was, now Guard, stored []byte) []str
 		areJustNamed := !slices.ContainsFunc(was.Excluded, isOfTable) && !slices.ContainsFunc(now.Excluded, isLost)
 		mayBeRenamedTable := len(was.Excluded) > 0 && len(before.cached) == 0
 		for _, c := range t.guarded {
-			if (before.isCached(c) || (areJustNamed && !mayBeRenamedTable)) && !slices.Contains(now.Excluded, t.prefix+c.Name) {
+			isHarmless := before.isCached(c) || (areJustNamed && !mayBeRenamedTable)
+			if isHarmless && !slices.Contains(now.Excluded, t.prefix+c.Name) {
 				known = append(known, t.table+"."+c.Name)
 			}
 		}
@@ -173,9 +174,22 @@ func (t layout) keepsPosition(c Column) bool {
 // keepsInPlace reports whether a column keeps its position and has no new neighbour, which could be the column itself under a new name.
 // Columns may be appended to the last one.
 func (t layout) keepsInPlace(c Column) bool {
-	isNew := func(at int) bool { return at >= 0 && at < len(t.now) && !t.isShared(t.now[at]) }
-	at, wasLast := placeOf(t.now, c), placeOf(t.before, c) == len(t.before)-1
-	return t.keepsPosition(c) && !isNew(at-1) && (wasLast || !isNew(at+1))
+	wasLast := placeOf(t.before, c) == len(t.before)-1
+	return t.keepsPosition(c) && !t.hasNewNeighbour(c, -1) && (wasLast || !t.hasNewNeighbour(c, +1))
+}
+
+// hasNewNeighbour reports whether a column has arrived on one side of another. A cached neighbour that only has a new name is not new.
+func (t layout) hasNewNeighbour(c Column, side int) bool {
+	unshared := func(columns []Column) (run []Column) {
+		for at := placeOf(columns, c) + side; at >= 0 && at < len(columns) && !t.isShared(columns[at]); at += side {
+			run = append(run, columns[at])
+		}
+		return run
+	}
+
+	gone, arrived := unshared(t.before), unshared(t.now)
+	isRenamed := len(gone) == 1 && len(arrived) == 1 && t.isCached(gone[0])
+	return len(arrived) > 0 && !isRenamed
 }
 
 // placeOf returns the position of the column with the same name, or -1.

@@ -161,7 +161,7 @@ func TestApply_RedisIsWhatTheFileSaysThroughATeamsMonth(t *testing.T) {
 	m.plant("session:1", "pickled")
 	m.commit(declared{"u:{id}", "hash", "password"})
 	m.want("! for id in $(quiesce reconciliation ls | grep -oE '^[0-9]+'); do quiesce reconciliation show $id -o json; done | grep hunter2", 0)
-	m.migrate("ADD nick VARCHAR(9) DEFAULT 'nick' AFTER id") // beside an uncached column, its rename would hold it back
+	m.migrate("ADD nick VARCHAR(9) DEFAULT 'nick'")
 	m.migrate("ADD totp_secret VARCHAR(9) DEFAULT 'seed'", "totp_secret is left out")
 	m.commit(declared{"u:{id}", "hash", "password, fax"})
 	m.migrate("DROP fax", "exclude names fax")

@@ -67,7 +67,7 @@ func TestEntry_ExclusionHoldsBackOnlyWhatMayBeItsColumn(t *testing.T) {
 		{excluding, "drop salary; add salary_band", "apply {}", "id email height photo salary_band"},
 		{excluding, "add salary_band", excluding, "id email height photo salary_band"},
 		{"apply {columns: [id]}", "rename salary base_salary; add salary int", "apply {exclude: [salary]}", "id email base_salary height photo"},
-		{excluding, "rename email salary_note", excluding, "id height photo"}, // it stands where the password would
+		{excluding, "rename email salary_note", excluding, "id salary_note height photo"},
 		{"apply {adopt: ['u:{id}'], exclude: [salary]}", "drop salary; add city", "apply {overwrite: true}", "id email height photo city"},
 	} {
 		w := newWorld(t)

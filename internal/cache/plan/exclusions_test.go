@@ -108,6 +108,33 @@ func TestExclusion_HoldsBackNoColumnThatWasOnlyLeftOutOfAList(t *testing.T) {
 	}
 }
 
+func TestExclusion_HoldsBackNoRenamedNeighbourThatWasCached(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ after, want string }{
+		{"id mail salary height", "id mail height"},
+		{"id email salary size", "id email size"},
+		{"id email salary pay height", "id email height"},
+		{"id email salary pay size", "id email"},
+		{"id email pay height", "id email height"},
+	} {
+		w := newWorld(t)
+		layOut := func(names string) {
+			w.users.Columns = w.users.Columns[:1]
+			for _, name := range strings.Fields(names)[1:] {
+				w.users.Columns = append(w.users.Columns, column(name, "int"))
+			}
+		}
+		for _, names := range []string{"id email salary height", c.after, c.after} {
+			layOut(names)
+			tableChecks{w}.Check(t.Context(), cache)
+			w.carryOut(w.plan(w.request("apply {exclude: [salary]}")))
+		}
+		if got := strings.Join(cachedBy(w.spec()), " "); got != c.want {
+			t.Errorf("with the columns %s, the cache has %q, want %q", c.after, got, c.want)
+		}
+	}
+}
+
 func TestExclusion_OfAKeyOrADroppedColumnHoldsBackNoAppendedOne(t *testing.T) {
 	t.Parallel()
 	for _, excluded := range []string{"id", "user_id", "draft"} {
